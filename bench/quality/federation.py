@@ -35,4 +35,4 @@ def train(training: Mapping[str, Any], sites: Mapping[str, Examples], seed: int,
         return run.last().load(net).eval()
     finally:
         server: Any = run.server
-        server._cluster.close()
+        server._coordinator.private_cluster.close()

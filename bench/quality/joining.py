@@ -36,7 +36,7 @@ def joint_weights(recipe: Any, net: Any, sites: dict[str, Examples], seed: int) 
         model = module_model(run.best().load(net))
         return weights_of(model, model.travels())
     finally:
-        run.server._cluster.close()
+        run.server._coordinator.private_cluster.close()
 
 
 def verdict_on(rows: Any, alone: Alone, joint: ExampleScores, tuned: ExampleScores) -> dict[str, Any]:

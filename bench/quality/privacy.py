@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 import numpy as np
 import pandas as pd
 import torch
+from federated import Server
 from federated._local.simulate_api.federation import Federation
 from federated._use.predictors.table import TablePredictor
 from federated.recipes import Examples, recipe_of
@@ -55,7 +56,7 @@ def train_privately(
     """Run the promised session, with the further config keys in `session`, on a real coordinator."""
     federation = Federation(list(sites))
     try:
-        server = federation.creator(secure=False)
+        server = Server(federation.creator(secure=False))
         recipe = recipe_of(server.create("quality", **workload).training or {})
         data = {name: examples_of(recipe.training, rows, name, not recipe.privacy) for name, rows in sites.items()}
         islands = [start_island(federation, name, recipe.training, own, known) for name, own in data.items()]

@@ -70,7 +70,7 @@ class Benchmark:
         try:
             return {"version 1": first, "without noise": self.accuracy(run.last().load(net).eval())}
         finally:
-            run.server._cluster.close()
+            run.server._coordinator.private_cluster.close()
 
     def measure(self, rows: pd.DataFrame | None) -> dict[str, float]:
         with tempfile.TemporaryDirectory() as folder:

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
+from federated import Server
 from federated._local.simulate_api.federation import ROLE, Federation
 from federated.recipes import recipe_of
 
@@ -62,7 +63,7 @@ def measure_digits(count: int) -> Runs:
         federation = Federation(ISLANDS)
         stack.callback(federation.cluster.close)
         stack.callback(federation.stop)
-        server = federation.creator(secure=False)
+        server = Server(federation.creator(secure=False))
         importing = ["model", "import", "digits", str(model), "--create", "--dsn", federation.cluster.dsn("creator")]
         subprocess.run([os.environ["FEDERATED_FED"], *importing], check=True, capture_output=True)
         with federation.cluster.connect() as admin:

@@ -9,6 +9,7 @@ from typing import Any
 import numpy as np
 import pandas as pd
 import statsmodels.api as sm
+from federated import Server
 from federated._island.models import adapt
 from federated._local.simulate_api.federation import Federation
 from federated._local.simulate_api.sites import SimulatedSite
@@ -32,7 +33,7 @@ def fitted(rows: pd.DataFrame, options: dict[str, Any]) -> Iterator[tuple[str, A
     federation = Federation([f"site-{site}" for site in rows.index.unique()])
     try:
         with tempfile.TemporaryDirectory() as folder:
-            server, file, sites = federation.creator(secure=True), Path(folder, "rows.csv"), []
+            server, file, sites = Server(federation.creator(secure=True)), Path(folder, "rows.csv"), []
             rows.to_csv(file, index=False)
             recipe = recipe_of(server.create("fit", "regression", **draft(file, Wishes(options["target"]), options, {}).options).training)
             rebind(recipe, small_cells=(0, 0))
@@ -42,7 +43,7 @@ def fitted(rows: pd.DataFrame, options: dict[str, Any]) -> Iterator[tuple[str, A
             federation.start("fit", sites, apart=False)
             for way, is_masked in (("plain", False), ("secure", True)):
                 run = server.start("fit", 12, min_participants=len(sites), secure_aggregation=is_masked)
-                run._watch(False, federation.check)
+                run._inner.watch(False, federation.check)
                 yield way, load_folder(run.last().save(Path(folder, way), "merged")), run.document["current_round"]
     finally:
         federation.stop()

@@ -68,10 +68,10 @@ def train(consortium: Consortium, rounds: int, steps: int, **config: Any) -> tup
     """Return a completed session, the sites' CPU seconds in its final evaluation, and those in all of it."""
 
     def is_evaluating() -> bool:
-        return bool(consortium.server._way.rows("rounds", session_id=run.id, kind="evaluate"))
+        return bool(consortium.creator.coordinator.rows("rounds", session_id=run.id, kind="evaluate"))
 
     def has_ended() -> bool:
-        return consortium.server._way.rows("sessions", id=run.id)[0]["status"] in ("completed", "failed", "cancelled")
+        return consortium.creator.coordinator.rows("sessions", id=run.id)[0]["status"] in ("completed", "failed", "cancelled")
 
     start, config = cpu_seconds(consortium), {**PATIENT, "seed": SEED, "publish": "last", **config}
     run = consortium.server.start(WORKLOAD, rounds, min_participants=len(consortium.sites), local_steps=steps, **config)

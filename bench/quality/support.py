@@ -148,7 +148,7 @@ class Trial(Examiner):
             nonlocal shown
             # Frequent polls of the session's document would take a good part of a core.
             time.sleep(1)
-            (row,) = self.consortium.server._way.rows("sessions", id=self.run.id)
+            (row,) = self.consortium.creator.coordinator.rows("sessions", id=self.run.id)
             if row["current_round"] > shown:
                 shown = row["current_round"]
                 log(f"round {shown} of {rounds}, after {self.cpu_seconds() - before:,.0f} CPU seconds")

@@ -111,8 +111,8 @@ def published_scores(
         consortium.join({site: [str(consortium.folder / f"{site}.csv")] for site in sites}, fed)
         for config in configs:
             run = consortium.start(ROUNDS, {"seed": seed, **config})
-            consortium.wait_until(lambda: all(row["finished_at"] for row in consortium.server._way.rows("sessions")))
-            yield baselines.score_model(run.best()._predictor())
+            consortium.wait_until(lambda: all(row["finished_at"] for row in consortium.creator.coordinator.rows("sessions")))
+            yield baselines.score_model(run.best().predictor())
 
 
 def measure(split: Split, seed: int, with_promised: bool, with_auto: bool) -> Scores:

@@ -96,7 +96,7 @@ class Provider:
         base, config = training.get("base", {}).get("name"), {"auto_settings": False}
         self.creator.create("bench", training["recipe"], base=base, config=config, upload_base=False, **training["options"])
         self.tenants, self.peaks = rows["tenant_id"].nunique(), {"memory": 0, "connections": 0}
-        self.creator._way.call("register_group", host_id="saas", max_islands=self.tenants)
+        self.creator._coordinator.call("register_group", host_id="saas", max_islands=self.tenants)
         (self.folder / "code").write_text(self.creator.invite("bench", "saas"))
         join = ["join", self.trial.address, "rows.sql", "--by", "tenant_id", "--code-file", "code", "--yes", *options]
         where = {"PGHOST": str(self.trial.socket), "PGPORT": str(port), "PGUSER": self.admin.info.user, "PGDATABASE": "app"}

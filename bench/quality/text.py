@@ -61,7 +61,7 @@ def published(recipe: Any, sites: dict[str, Examples], seed: int, rounds: int = 
         seconds = (time.monotonic() - began) / rounds
         return (run.best() if config["publish"] == "best" else run.last()).load(net).eval(), seconds
     finally:
-        server._cluster.close()
+        server._coordinator.private_cluster.close()
 
 
 def federated_scores(recipe: Any, sites: dict[str, Examples], test: list[Any], seed: int, rounds: int = ROUNDS, **config: Any) -> dict[str, float]:

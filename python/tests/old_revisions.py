@@ -30,5 +30,5 @@ def create(server, workload, recipe, revision, base=None, **options):
     if not TrainingSpec.parse(training).closed_reason:
         training["config"] = dict(recipe_of(training).config)
     server.publish(workload, net)
-    server._way.call("set_training", workload_id=server._workload(workload), training=training)
+    server._coordinator.call("set_training", workload_id=server._coordinator.workload_id(workload), training=training)
     return server.version(workload)

@@ -37,7 +37,7 @@ def test_terms_masks_and_lost_sites(sites):  # noqa: F811
     assert_adjusted(summary, expected_fit("logistic", rows, has_groups=True))
     assert journalled(names[3], run).items() >= {("adjusted_sums", "masked"), ("residual_sums", "masked")}
     version = run.last().facts["version_id"]
-    html, card = (owner.creator._way.ask(what, version_id=version) for what in ("report", "model_card"))
+    html, card = (owner.creator._coordinator.ask(what, version_id=version) for what in ("report", "model_card"))
     ask = ("ask", "adjusted", "--coefficients", "--dsn", owner.creator.dsn)
     for text in (html, card, owner.fed(*ask, "--out", str(owner.folder / "fit.csv"))):
         ratio = f"{summary['adjusted'][0]['ratio'] ** 10_000:.3f}"
@@ -46,7 +46,7 @@ def test_terms_masks_and_lost_sites(sites):  # noqa: F811
     saved = pd.read_csv(owner.folder / "fit.csv")
     assert saved.adjusted_low[1] == pytest.approx(summary["adjusted"][0]["low"]) and "sandwich" in saved.fit_notes[0]
 
-    within = owner.creator._way.ask("validation", version_id=version)["estimates"][0]
+    within = owner.creator._coordinator.ask("validation", version_id=version)["estimates"][0]
     _, age, *stages = (row["estimate"] for row in summary["coefficients"])
     rows["risk"] = age * rows.age + rows.stage.map(dict(zip("abc", [0, *stages], strict=True)))
     auc = sum(len(own) * roc_auc_score(own.died, own.risk) for _, own in rows.groupby(level=0)) / len(rows)

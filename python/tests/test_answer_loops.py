@@ -75,7 +75,7 @@ def test_the_record_is_announced_and_outlasts_other_options(create, sample, serv
     assert "the kind of answer, and that no answer repeats itself, but no value" in said
     assert create(*sample(texts()))[0] == training
     server.set_options(name := f"kind {tmp_path.name}", max_length=400, system="Answer.")
-    (workload,) = server._way.rows("workloads", name=name)
+    (workload,) = server._coordinator.rows("workloads", name=name)
     assert not TrainingSpec.parse(workload["training"]).declaration.may_repeat
 
 

@@ -15,7 +15,7 @@ from safetensors import safe_open
 from safetensors.numpy import load_file, save_file
 
 from federated import FederatedError, ModelError, Task
-from federated._client.server import expression
+from federated._client.creator import expression
 from federated._island.models import adapt
 
 SENT = {"w": np.array([1.0, 2.0]), "b": np.array([0.5])}
@@ -201,7 +201,7 @@ def test_names_of_thousands(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     save_file({name: np.zeros(1, np.float32) for name in names}, tmp_path / "model")
     trained = [name for name in names if name != "layers.7.down"]
     exact = expression(trained, tmp_path / "model")
-    monkeypatch.setattr("federated._client.server.LONGEST", 100)
+    monkeypatch.setattr("federated._client.creator.MAX_EXPRESSION", 100)
     short = expression(trained, tmp_path / "model")
     assert len(short) < len(exact)
     for found in (short, exact):

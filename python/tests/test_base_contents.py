@@ -21,7 +21,7 @@ from federated._bases.contents import INDEX, names_in
 from federated._bases.vocabulary import tells_words_apart
 from federated._client.base_transfer.download import check_manifest, download_base, is_missing
 from federated._client.base_transfer.selection import for_creation
-from federated._client.versions import training_at
+from federated._client.stored_versions import training_at
 
 NUMBERS = itertools.count()
 GENERATION, POINTER = "generation_config.json", "version https://git-lfs.github.com/spec/v1\n"
@@ -48,23 +48,23 @@ def write(folder: Path, texts: dict[str, Any]) -> Path:
 
 def create(server: Server, folder: Path, **changes: Any) -> str:
     name, base = f"contents{next(NUMBERS)}", for_creation(files.describe(str(folder)), str(folder), {})
-    number = server._way.call("create_workload", name=name)
-    server._way.call("set_training", workload_id=number, training={"recipe": "chat", "base": base | changes})
+    number = server._coordinator.call("create_workload", name=name)
+    server._coordinator.call("set_training", workload_id=number, training={"recipe": "chat", "base": base | changes})
     return name
 
 
 def record(server: Server, workload: str) -> Any:
-    return server._way.rows("workloads", name=workload)[0]["training"]["base"]
+    return server._coordinator.rows("workloads", name=workload)[0]["training"]["base"]
 
 
 def stored(server: Server, workload: str, folder: Path) -> dict[str, str]:
-    server._fed("base", "download", workload, str(folder))
+    server._coordinator.fed("base", "download", workload, str(folder))
     return {name: (folder / name).read_text(errors="replace") for name in names_in(folder)}
 
 
 def obtain(server: Server, workload: str, base: Any) -> Path:
     if is_missing(base):
-        download_base(lambda: nullcontext(server._way), workload, base)
+        download_base(lambda: nullcontext(server._coordinator), workload, base)
     return base_of(None, {"base": base}, Path()).folder
 
 
@@ -119,12 +119,17 @@ def test_only_the_model_is_uploaded(name: str, model: dict[str, str], server: Se
 def test_a_trained_workload_that_lists_data_is_not_uploaded(
     server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    workload, rows = create(server, write(tmp_path / "own", WHOLE | {"vocab_patients.txt": ""})), server._way.rows
+    workload, rows = (
+        create(server, write(tmp_path / "own", WHOLE | {"vocab_patients.txt": ""})),
+        server._coordinator.rows,
+    )
     trained = [{"parent_id": 1}]
-    monkeypatch.setattr(server._way, "rows", lambda view, **by: trained if view == "versions" else rows(view, **by))
+    monkeypatch.setattr(
+        server._coordinator, "rows", lambda view, **by: trained if view == "versions" else rows(view, **by)
+    )
     with pytest.raises(FederatedError, match=r"vocab_patients\.txt"):
         server.upload_base(workload)
-    assert server._way.ask("base", workload=workload)["status"] == "absent"
+    assert server._coordinator.ask("base", workload=workload)["status"] == "absent"
 
 
 def test_the_card_of_an_export_stays_with_its_owner(server: Server, tmp_path: Path) -> None:
@@ -149,7 +154,7 @@ def test_an_upload_of_0_7_0_still_works_and_can_be_replaced(
     leaks = {"README.md": "# first, version 2\nprivate", "patients.json": "private"}
     folder = write(tmp_path / "own", WHOLE | leaks)
     workload = create(server, folder, other_files={name: files.digest(folder / name) for name in leaks})
-    server._fed("base", "upload", workload, str(folder))
+    server._coordinator.fed("base", "upload", workload, str(folder))
     old = record(server, workload)
     server.upload_base(workload)
     assert "private" not in "".join(stored(server, workload, tmp_path / "copy").values())
@@ -180,7 +185,7 @@ def test_each_workload_has_its_own_files(server: Server, tmp_path: Path, monkeyp
     assert len({path.stat().st_ino for path in (tmp_path / "site").rglob("model.safetensors")}) == 1
 
     with pytest.raises(FederatedError, match=f"{GENERATION} differs"):
-        check_manifest(server._way.ask("base", workload=first), record(server, second))
+        check_manifest(server._coordinator.ask("base", workload=first), record(server, second))
     monkeypatch.setenv("FEDERATED_BASE", str(tmp_path / "0"))
     with pytest.raises(FederatedError, match=f"{GENERATION} differs"):
         obtain(server, second, record(server, second))

@@ -74,8 +74,8 @@ def new_workload(creator, parent, size=3 * MB, card="license: mit"):
     for file, text in {**texts, "patients.json": "private", "own.py": "code"}.items():
         (parent / name / file).write_text(text)
     base = files.describe(str(parent / name))
-    number = creator._way.call("create_workload", name=name)
-    creator._way.call("set_training", workload_id=number, training={"recipe": "chat", "base": base})
+    number = creator._coordinator.call("create_workload", name=name)
+    creator._coordinator.call("set_training", workload_id=number, training={"recipe": "chat", "base": base})
     return name, base
 
 
@@ -88,7 +88,7 @@ def uploaded(path):
 
 
 def status(creator, workload):
-    return creator._way.ask("base", workload=workload)["status"]
+    return creator._coordinator.ask("base", workload=workload)["status"]
 
 
 def invited_site(creator, url, workload):
@@ -133,7 +133,7 @@ def test_islands_that_start_together_download_one_copy(creator, tmp_path, move_t
 
     def connect():
         barrier.wait(PATIENCE)
-        return nullcontext(creator._way)
+        return nullcontext(creator._coordinator)
 
     other = threading.Thread(target=download_base, args=(connect, name, base))
     other.start()
@@ -150,9 +150,9 @@ def test_the_hub_comes_last(creator, trial, tmp_path, move_to_site, monkeypatch,
     move_to_site()
 
     def unreachable():
-        return nullcontext(federated.connect(f"host=127.0.0.1 port={closed_port}")._way)
+        return nullcontext(federated.connect(f"host=127.0.0.1 port={closed_port}")._coordinator)
 
-    for connect in (lambda: nullcontext(creator._way), unreachable):
+    for connect in (lambda: nullcontext(creator._coordinator), unreachable):
         download_base(connect, name, of_hub)
         assert files.fetch(of_hub) == tmp_path / name
     with pytest.raises(FederatedError) as caught:
@@ -193,12 +193,12 @@ def test_a_gated_base_needs_confirmation(creator, trial, tmp_path, monkeypatch):
     assert (commands.run(command), status(creator, name)) == (1, "absent")
     assert (commands.run([*command, "--yes"]), status(creator, name)) == (0, "stored")
 
-    number = creator._workload(new_workload(creator, tmp_path, 10)[0])
+    number = creator._coordinator.workload_id(new_workload(creator, tmp_path, 10)[0])
     for gated in ("manual", False):
         info = SimpleNamespace(gated=gated, private=False)
         monkeypatch.setattr(huggingface_hub, "model_info", lambda *_, info=info, **__: info)
-        upload = Upload(creator._way, number)
-        assert not Upload(creator._way, number).is_gated and upload.folder
+        upload = Upload(creator._coordinator, number)
+        assert not Upload(creator._coordinator, number).is_gated and upload.folder
         upload.base["revision"] = "0" * 40
         assert upload.is_gated == bool(gated)
 
@@ -251,7 +251,7 @@ def test_transfers_resume_after_a_kill(protocol, victim, creator, trial, tmp_pat
         assert size // 8 < relay.passed < size - 3 * MB, "only the rest is sent"
 
     def stored_slices():
-        return max(len(file["present"] or ()) for file in creator._way.ask("base", workload=name)["files"])
+        return max(len(file["present"] or ()) for file in creator._coordinator.ask("base", workload=name)["files"])
 
     def written():
         return sum(512 * part.stat().st_blocks for part in (tmp_path / "copy").glob(".*.part"))
@@ -328,9 +328,9 @@ def test_an_export_is_the_base_of_the_next_workload(creator, trial, tmp_path, mo
     origin = {"workload": "first", "version": 1, "digest": first.facts["digest"]}
     assert creator.version("second").provenance["base"]["origin"] == origin
 
-    before = creator._way.ask("base", workload="second")
+    before = creator._coordinator.ask("base", workload="second")
     assert commands.run([*create, str(tmp_path / "merged"), "second"]) == 0
-    assert creator._way.ask("base", workload="second") == before, "creating it again keeps all files"
+    assert creator._coordinator.ask("base", workload="second") == before, "creating it again keeps all files"
 
     move_to_site()
     export = creator.version("second").save(tmp_path / "export", "merged")

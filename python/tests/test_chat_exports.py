@@ -19,7 +19,7 @@ ANSWERS = ((FIRST, "Yes it left."), (LATER, "No, no, no"))
 def taught(server, name, folder, **training):
     """A version that has learned both answers. `training` replaces what a new workload stores."""
     stored = {**server.create(name, "chat", base=str(folder)).training, **training}
-    server._way.call("set_training", workload_id=server._workload(name), training=stored)
+    server._coordinator.call("set_training", workload_id=server._coordinator.workload_id(name), training=stored)
     recipe = recipe_of(stored)
     torch.manual_seed(0)
     net = recipe.build()

@@ -137,7 +137,7 @@ def test_keys_are_verified_without_a_restart(joined: Clinic, tmp_path: Path) -> 
         until(condition, lambda: all(island.poll() is None for island in islands))
 
     def verified() -> list[bool | None]:
-        states = {row["host_id"]: row["workloads"] for row in admin._way.ask("island_states")}
+        states = {row["host_id"]: row["workloads"] for row in admin._coordinator.ask("island_states")}
         return [states[name][0]["keys_verified"] if states[name] else None for name in names]
 
     (tmp_path / "token").write_text(token(joined.cluster, "alice", "creator"))

@@ -70,7 +70,7 @@ def test_the_printed_command_trains_the_remaining_rounds(
 
     started = shell(found[1])
     assert started.returncode == 0, started.stderr
-    train(continued := federated.Run(server, started.stdout.strip()))
+    train(continued := server.run(started.stdout.strip()))
     document = continued.document
     assert document["status"] == "completed" and document["total_rounds"] == 2
     assert document["config"]["secure_aggregation"] and document["config"]["islands"] == list(SITES)

@@ -18,11 +18,11 @@ TABLE = {"columns": {"x": {"range": [0, 1]}, "y": {"values": ["a", "b"]}}, "targ
 
 
 def stored(server, name):
-    return server._way.rows("workloads", name=name)[0]["training"]
+    return server._coordinator.rows("workloads", name=name)[0]["training"]
 
 
 def store(server, name, training):
-    server._way.call("set_training", workload_id=server._workload(name), training=training)
+    server._coordinator.call("set_training", workload_id=server._coordinator.workload_id(name), training=training)
 
 
 @pytest.mark.parametrize(

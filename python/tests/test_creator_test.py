@@ -201,15 +201,15 @@ def test_recording_repeats_and_extends_but_never_replaces(ask, publish, server):
     assert f"On the creator's test of 100 examples, AUC is {kept['auc']:.3f}" in version.card
 
     narrower = kept | {"auc_low": kept["auc_low"] + 1e-4}
-    version._way.call("set_held_out", version_id=version.facts["version_id"], metrics=narrower)
+    version.server._coordinator.call("set_held_out", version_id=version.facts["version_id"], metrics=narrower)
     assert "figures of another test" in ask(version, PATIENTS, "--record", status=1) and stored(version) == narrower
-    version._way.call("set_held_out", version_id=version.facts["version_id"], metrics=kept)
+    version.server._coordinator.call("set_held_out", version_id=version.facts["version_id"], metrics=kept)
 
     assert "figures of another test" in ask(version, PATIENTS[:50], "--record", status=1)
-    server.version(version.workload)._note_held_out({"loss": 1})
+    server.version(version.workload)._inner.note_held_out({"loss": 1})
     assert stored(version) == kept
 
-    version._way.call("set_held_out", version_id=version.facts["version_id"], metrics={"f1": 0.5})
+    version.server._coordinator.call("set_held_out", version_id=version.facts["version_id"], metrics={"f1": 0.5})
     refusal = ask(version, PATIENTS, "--record", status=1)
     assert "other held-out metrics (f1)" in refusal and stored(version) == {"f1": 0.5}
     server.query(refusal.rpartition("in psql: ")[2])
@@ -316,7 +316,7 @@ def test_thresholds_and_unanswered_rows_are_recorded(ask, server, tmp_path, monk
 
     # A stored test without thresholds gains them.
     partial = {name: value for name, value in kept.items() if not name.startswith("threshold")}
-    version._way.call("set_held_out", version_id=version.facts["version_id"], metrics=partial)
+    version.server._coordinator.call("set_held_out", version_id=version.facts["version_id"], metrics=partial)
     assert ask(version, rows, "--record") and stored(version) == kept
 
     calls.clear()
@@ -328,7 +328,7 @@ def test_stored_figures_stay_if_a_repeat_differs(ask, server, tmp_path, monkeypa
     rows = {"section_header": "A", "dialogue": ["Q0"], "text": '{"a": [], "b": [1]}'}
     prescribe(monkeypatch, lambda _: completion('{"a": [], "b": []}'))
     earlier = {"creator_test_rows": 1, "valid_json": 1, "exact_match": 0, "field_precision": 0.5, "field_recall": 0.5}
-    version._way.call("set_held_out", version_id=version.facts["version_id"], metrics=earlier)
+    version.server._coordinator.call("set_held_out", version_id=version.facts["version_id"], metrics=earlier)
     assert "figures of another test" in ask(version, rows, "--record", "--compare", status=1)
     assert stored(version) == earlier
 
@@ -341,7 +341,7 @@ def test_no_key_or_label_is_stored_and_a_marked_test_can_be_extended(ask, server
     kept = stored(version)
     assert kept["field_recall"] == 0 and not re.search("Okafor|twin|single|scoring_rules", str(kept))
     marked = kept | {"scoring_rules": 11}
-    version._way.call("set_held_out", version_id=version.facts["version_id"], metrics=marked)
+    version.server._coordinator.call("set_held_out", version_id=version.facts["version_id"], metrics=marked)
     assert "are recorded" in ask(version, rows, "--record", "--compare")["said"]
     assert stored(version).items() > marked.items()
 

@@ -117,14 +117,18 @@ def test_large_weights_get_the_fast_rate_under_any_name(server, tmp_path, monkey
 
     def created(name, base):
         version = server.create(name, "chat", base=str(base), config={"auto_settings": True, "local_steps": 5})
-        plan = server._way.call("plan_session", base_workload_id=version.facts["workload_id"], total_rounds=10)
+        plan = server._coordinator.call("plan_session", base_workload_id=version.facts["workload_id"], total_rounds=10)
         return version.training, plan["config"]["learning_rate"]
 
     measured, rate = created("large weights", tmp_path / "copy")
     assert (measured.pop("weight_rms"), rate) == (pytest.approx(size, abs=0.005), 0.005)
     assert created("small weights", small)[1] == 0.002
-    server._way.call("set_training", workload_id=server._workload("large weights"), training=measured)
-    plan = server._way.call("plan_session", base_workload_id=server._workload("large weights"), total_rounds=10)
+    server._coordinator.call(
+        "set_training", workload_id=server._coordinator.workload_id("large weights"), training=measured
+    )
+    plan = server._coordinator.call(
+        "plan_session", base_workload_id=server._coordinator.workload_id("large weights"), total_rounds=10
+    )
     assert plan["config"]["learning_rate"] == 0.002, "a stored workload may lack the key"
 
 
@@ -132,7 +136,7 @@ def test_the_trial_refuses_a_base_that_cannot_learn(server, tmp_path):
     rewrite(write_base(tmp_path, TURNS + PROMPT), lambda weights: weights["model.norm.weight"].fill_(torch.inf))
     with pytest.raises(FederatedError, match=r"cannot train the base model .* is not finite"):
         server.create("overflows", "chat", base=str(tmp_path))
-    assert not server._way.rows("workloads", name="overflows")
+    assert not server._coordinator.rows("workloads", name="overflows")
 
 
 def test_an_untrained_end_token_gives_way_to_eos(server, tmp_path):

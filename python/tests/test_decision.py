@@ -55,13 +55,13 @@ def test_reattaching_neither_uses_nor_replaces_a_recorded_test(server, stop_earl
     run, recorded = stop_early(held_out), {"creator_test_rows": 80, "accuracy": 0.9}
     for number in (2, 3):
         version_id = server.version(run.document["workload"], number).facts["version_id"]
-        server._way.call("set_held_out", version_id=version_id, metrics=recorded)
+        server._coordinator.call("set_held_out", version_id=version_id, metrics=recorded)
     assert server.run(run.id, held_out=held_out).best().number == 3
     assert server.version(run.document["workload"], 3).facts["held_out"] == recorded
 
 
 def test_clients_mirror_the_catalogue(server):
-    rows = server._way.rows("metric_catalog")
+    rows = server._coordinator.rows("metric_catalog")
     goals = {row["name"]: row["goal"] == "min" for row in rows if row["goal"]}
     assert goals == {name: less_is_better(name.upper()) for name in goals} and not less_is_better("val_mae")
 

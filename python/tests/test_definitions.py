@@ -53,7 +53,9 @@ def shapes(training: dict[str, Any]) -> dict[str, Any]:
 
 def is_accepted(server: federated.Server, workload: str, training: dict[str, Any]) -> bool:
     try:
-        server._way.call("set_training", workload_id=server._workload(workload), training=training)
+        server._coordinator.call(
+            "set_training", workload_id=server._coordinator.workload_id(workload), training=training
+        )
     except federated.FederatedError as error:
         assert "does not fit the tensors" in str(error)
         return False

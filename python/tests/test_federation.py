@@ -297,7 +297,7 @@ def test_a_server_that_restarts() -> None:
             subprocess.run(["kill", "-9", str(pid[0])], check=True)
             crashed.set()
 
-    run._on_round.append(crash)
+    run._inner.listeners.append(crash)
     run.wait(show=False)
     thread.join(PATIENCE)
     assert crashed.is_set() and run.status == "completed"

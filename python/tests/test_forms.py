@@ -210,7 +210,7 @@ def test_the_cards_script_prints_the_digest(
     command, script = re.findall(r"```\w+\n(.*?)```", Path("README.md").read_text().partition("## Use")[2], re.DOTALL)[
         :2
     ]
-    version._way.fed(*shlex.split(command)[1:])
+    version.server._coordinator.fed(*shlex.split(command)[1:])
     capsys.readouterr()
     exec(script, {})
     assert capsys.readouterr().out.strip() == version.facts["digest"]
@@ -276,7 +276,7 @@ def test_an_adapter_whose_base_is_a_folder(
     net = adapted(family, tokenizer, tmp_path / "base")
     version, expected = server.publish("forms of a folder", net), logits(net, tokenizer)
     training = {"recipe": "chat", "base": describe(str(tmp_path / "base")), "options": {}}
-    server._way.call("set_training", workload_id=version.facts["workload_id"], training=training)
+    server._coordinator.call("set_training", workload_id=version.facts["workload_id"], training=training)
     monkeypatch.setenv("FEDERATED_BASE", str(tmp_path / "base"))
     found = peft.AutoPeftModelForCausalLM.from_pretrained(version.save(tmp_path / "peft", "peft"))
     assert torch.allclose(logits(found, tokenizer), expected, atol=1e-4)
@@ -486,7 +486,7 @@ def test_labels(tokenizer: Any, server: federated.Server, cluster: Cluster, tmp_
     net.base_model.model.classifier.modules_to_save["default"].bias.data[1] = 100
     server.publish("triage", net)
     training = {"recipe": "text", "base": {"name": str(tmp_path)}, "options": {"labels": ["urgent", "soon", "later"]}}
-    server._way.call("set_training", workload_id=server._workload("triage"), training=training)
+    server._coordinator.call("set_training", workload_id=server._coordinator.workload_id("triage"), training=training)
     assert fed(["ask", "triage", "Fever", "--dsn", cluster.dsn("alice")]) == 0
     assert capsys.readouterr().out == "soon\n"
     assert "| Base model | " in server.version("triage").card

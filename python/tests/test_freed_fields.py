@@ -149,8 +149,8 @@ def test_a_joined_site_learns_expected_values_only_after_accept_changes(clinic, 
 
 
 def test_all_tenants_learn_expected_values_only_after_accept_changes(clinic, started, monkeypatch):
-    workload, code = clinic.admin._workload(clinic.name), clinic.folder / "code"
-    code.write_text(create_invitation(clinic.admin._way, workload, clinic.name, None, 2)["code"])
+    workload, code = clinic.admin._coordinator.workload_id(clinic.name), clinic.folder / "code"
+    code.write_text(create_invitation(clinic.admin._coordinator, workload, clinic.name, None, 2)["code"])
     join = [clinic.api.url, clinic.file, f"--code-file={code}", "--by=ward"]
     check_consent_to_expected_values(clinic, join, started, monkeypatch)
 
@@ -192,9 +192,9 @@ def test_an_answer_about_a_field_waits_for_the_question_about_redaction(clinic, 
 
 
 def test_a_terminal_shows_the_rare_values_of_all_tenants_and_keeps_none(clinic, started, monkeypatch):
-    workload = clinic.admin._workload(clinic.name)
+    workload = clinic.admin._coordinator.workload_id(clinic.name)
     code = clinic.folder / "code"
-    code.write_text(create_invitation(clinic.admin._way, workload, clinic.name, None, 2)["code"])
+    code.write_text(create_invitation(clinic.admin._coordinator, workload, clinic.name, None, 2)["code"])
     monkeypatch.setattr(questions, "optional_doubts", lambda _: [])
     use_terminal(monkeypatch, ["no", "yes", "y"])
     said = paragraphs([clinic.fed("join", clinic.api.url, clinic.file, f"--code-file={code}", "--by=ward")])

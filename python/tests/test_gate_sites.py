@@ -191,7 +191,9 @@ def test_an_island_keeps_its_own_limit_after_another_has_raised_the_cap(sites):
 def limits_after_gaining_an_epsilon(idle, *options):
     idle.fed("join", *idle.invitation(), "--yes", "--max-epsilon=2")
     private = {**idle.training, "privacy": {**TERMS, "epsilon": 6}}
-    idle.creator._way.call("set_training", workload_id=idle.creator._workload(idle.name), training=private)
+    idle.creator._coordinator.call(
+        "set_training", workload_id=idle.creator._coordinator.workload_id(idle.name), training=private
+    )
     idle.fed("join", "--resume", idle.name, "--accept-changes", *options)
     terms = accounts.terms(idle.site.settings, "")
     return terms["own_epsilon"], terms["site_epsilon"]
@@ -279,7 +281,7 @@ def test_tenants_send_what_their_screens_show(sites):
 def test_yes_does_not_accept_the_corrected_screen(idle):
     divide(idle.file)
     admin = federated.connect(url=idle.api.url, token=token(idle.cluster, "root", "admin"))
-    invitation = create_invitation(admin._way, admin._workload(idle.name), idle.name, None, 2)
+    invitation = create_invitation(admin._coordinator, admin._coordinator.workload_id(idle.name), idle.name, None, 2)
     (code := idle.folder / "code").write_text(invitation["code"])
     idle.fed("join", idle.api.url, idle.file, "--code-file", code, "--by=ward", "--yes")
     write_format_3(idle.home, agreed=[*idle.site.settings.agreed, "paired_sums"])

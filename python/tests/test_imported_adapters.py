@@ -140,7 +140,7 @@ def test_a_file_without_settings_gets_the_workloads(server: Server, base: Path, 
     assert f"has no {CONFIG}" in import_(server, "continued", bare)
     assert_equals_peft(server, base, tmp_path)
     # This stores the file as fed 0.7.0 did.
-    server.query("SELECT federated_import_model(%s::bigint, %s)", server._workload("continued"), data)
+    server.query("SELECT federated_import_model(%s::bigint, %s)", server._coordinator.workload_id("continued"), data)
     assert_equals_peft(server, base, tmp_path)
     write_model(bare, tmp_path / "installed", None, server.version("continued").training)
     assert gap(load(tmp_path / "installed"), by_peft(base, tmp_path)) < 1e-4
@@ -181,7 +181,7 @@ def test_an_import_is_installed_trained_further_and_exported(
 ) -> None:
     def model_in_use() -> Any:
         current = {"current_version": server.version("further").number}
-        follower.follow(server._way, site.fetch_workload(server._way) | current)
+        follower.follow(server._coordinator, site.fetch_workload(server._coordinator) | current)
         return load(model["folder"]) if (model := installed(site.folder.models)) else None
 
     def train(net: Any, _: Any) -> None:

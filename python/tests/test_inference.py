@@ -107,7 +107,7 @@ def creator(server, tmp_path, capsys):
         words=words,
         create=create,
         training=lambda name: server.version(name).training,
-        base_status=lambda name: server._way.ask("base", workload=name)["status"],
+        base_status=lambda name: server._coordinator.ask("base", workload=name)["status"],
     )
 
 

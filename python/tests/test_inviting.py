@@ -54,6 +54,6 @@ def test_an_owner_shares_a_workload_and_removes_a_site(shared_coordinator, proto
     owner.invite(name, name)
     assert owner.remove_site(name, name, reason="closed") == [] and not owner.show(name)["invitations"]
     removed = "SELECT reason FROM federated.removed_sites WHERE workload_id = %s"
-    assert shared_coordinator.sql(removed, owner._workload(name)) == "closed"
+    assert shared_coordinator.sql(removed, owner._coordinator.workload_id(name)) == "closed"
     owner.readmit_site(name, name)
-    assert shared_coordinator.sql(removed, owner._workload(name)) is None
+    assert shared_coordinator.sql(removed, owner._coordinator.workload_id(name)) is None

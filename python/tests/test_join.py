@@ -154,7 +154,9 @@ def clinics(cluster: Cluster, url: str, tmp_path_factory: pytest.TempPathFactory
 def session(clinics: Study) -> federated.Run:
     """Train with the documented request body alone, and wait until clinic-a has installed the result."""
     creator, body = clinics.creator, {"name": "Risk", "total_rounds": 3, "config": {"batch_size": 16}}
-    run = creator.run(creator._way.call("start_session", base_workload_id=creator._workload("risk"), **body))
+    run = creator.run(
+        creator._coordinator.call("start_session", base_workload_id=creator._coordinator.workload_id("risk"), **body)
+    )
     assert run.wait(show=False).document["result_version"] == 4
     clinics.until(lambda: "uses version 4 now" in clinics.sites["clinic-a"].log.read_text())
     return run
@@ -233,7 +235,9 @@ def test_a_site_leaves_during_a_task_and_rejoins(study: Study, cluster: Cluster)
     for peer in (peers := {"idle_peer_1", "idle_peer_2"}):
         add_island(cluster, peer)
         with psycopg.connect(cluster.dsn(peer), application_name=f"fed/{federated.__version__}") as database:
-            database.execute("SELECT federated_accept_workload(%s, 60)", [study.creator._workload(study.workload)])
+            database.execute(
+                "SELECT federated_accept_workload(%s, 60)", [study.creator._coordinator.workload_id(study.workload)]
+            )
     assert study.ready_islands() == {name, *peers}
     run = study.creator.start(study.workload, 1, min_participants=3, heartbeat_timeout=PATIENCE)
     study.until(lambda: "the task has begun" in log.read_text())
@@ -284,7 +288,7 @@ def test_a_start_says_how_long_the_session_should_take(
     assert f"INFO:  {sentence}\n" in done.stderr and f"{sentence}\n" in capsys.readouterr().err
     assert run.expected_seconds is None
     # Other tests read the sites' last session.
-    clinics.admin._way.call("delete_session", id=run.id)
+    clinics.admin._coordinator.call("delete_session", id=run.id)
 
 
 def test_a_session_trains_with_automatic_settings(session: federated.Run) -> None:

@@ -106,8 +106,8 @@ def test_an_interrupted_wait_leaves_no_listener(server: federated.Server) -> Non
     server.publish("watched", start())
     run = server.start("watched", 1)
     with pytest.raises(KeyboardInterrupt):
-        run._watch(True, interrupt)
-    assert run._on_round == []
+        run._inner.watch(True, interrupt)
+    assert run._inner.listeners == []
     run.cancel()
 
 
@@ -121,7 +121,7 @@ def test_a_failure_leaves_the_models_of_earlier_rounds() -> None:
         federated.simulate("w", start(), break_later, sites=SITES, rounds=3, show=False)
     run: federated.Run = caught.value.__dict__["run"]
     assert run.last().load(start())["w"] == 1
-    run.server._cluster.close()
+    run.server._coordinator.private_cluster.close()
 
 
 SCRIPT = """
@@ -239,7 +239,7 @@ def test_the_same_call_goes_on_after_an_interrupt(common_path: Path, processes: 
     monkeypatch.setattr(Federation, "check", interrupt_once)
     first = call()
     assert first.status == "paused" and not first.notices, "no site has dropped out"
-    first.server._cluster.close()
+    first.server._coordinator.private_cluster.close()
     again = call()
     assert (again.id, again.status, len(again.server.runs())) == (first.id, "completed", 1)
     assert again.last().load(start())["w"] == 3

@@ -99,9 +99,9 @@ def test_a_session_without_a_verified_site_needs_its_group_confirmed(sites):
     a, b, c, d = names = join_four(sites, "group")
 
     def notices(**config):
-        plan = sites.owner.creator._way.call(
+        plan = sites.owner.creator._coordinator.call(
             "plan_session",
-            base_workload_id=sites.owner.creator._workload(sites.workload),
+            base_workload_id=sites.owner.creator._coordinator.workload_id(sites.workload),
             total_rounds=1,
             config={"secure_aggregation": True, **config},
         )

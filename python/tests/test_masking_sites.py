@@ -144,7 +144,9 @@ def test_all_tenants_get_the_layout_of_the_largest(shop, sites):  # noqa: F811
     rows = [f"a,T{n},{row}" for n in range(13) for row in (f"user,Q{n},a", "agent,No,b", "agent,Yes,a")]
     rows += [f"b,T{n},{row}" for n in range(12) for row in (f"user,Q{n},a", "agent,Yes,a")]
     shop.file.write_text("\n".join(["tenant,Vorgang,role,text,Art", *rows]))
-    code = create_invitation(sites.admin._way, sites.admin._workload(shop.name), shop.name, None, 2)["code"]
+    code = create_invitation(
+        sites.admin._coordinator, sites.admin._coordinator.workload_id(shop.name), shop.name, None, 2
+    )["code"]
     (code_file := shop.folder / "code").write_text(code)
     options = ("--by=tenant", "--answer=internal=Art", "--yes", "--redact=no")
     shop.fed("join", shop.api.url, shop.file, "--code-file", code_file, *options)
@@ -179,7 +181,9 @@ def test_a_site_outlives_declining_and_its_list_a_kill(shop, monkeypatch):
 def test_tenants_have_their_own_lists(shop, sites):  # noqa: F811
     rows = [f"{tenant},{row}" for tenant in "abc" for row in USUAL + PLANTED * (tenant == "a")]
     shop.file.write_text("\n".join(["tenant,question,answer", *rows]))
-    code = create_invitation(sites.admin._way, sites.admin._workload(shop.name), shop.name, None, 3)["code"]
+    code = create_invitation(
+        sites.admin._coordinator, sites.admin._coordinator.workload_id(shop.name), shop.name, None, 3
+    )["code"]
     options = ("--by=tenant", "--mask=yes", "--compare=no", "--max-epochs=99", "--yes")
     shop.process = Forked(FED, "join", shop.api.url, shop.file, *options, log=shop.log, typed=code)
     shop.until(lambda: "are ready" in shop.log.read_text())

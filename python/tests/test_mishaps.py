@@ -93,7 +93,7 @@ def test_an_unusable_home_does_not_use_up_the_code(clinic: Clinic, tmp_path: Pat
 def test_a_lost_folder_gets_a_new_key(joined: Clinic) -> None:
     def start() -> str:
         keys.enroll_key(joined.site)
-        workload = joined.creator._workload(joined.name)
+        workload = joined.creator._coordinator.workload_id(joined.name)
         joined.site.connection.open().call("accept_workload", workload_id=workload, num_samples=9)
         return joined.fed("keys", joined.name).splitlines()[1]
 
@@ -172,17 +172,19 @@ def test_a_new_address_is_verified_before_the_token_is_sent(joined: Clinic, tmp_
 
 def test_an_untrained_version_replaces_a_model_only_by_a_rollback(joined: Clinic, monkeypatch) -> None:
     admin = federated.connect(url=joined.api.url, token=token(joined.cluster, "root", "admin"))
-    (workload,) = admin._way.rows("workloads", name=joined.name)
-    (first,) = admin._way.rows("versions", workload_id=workload["id"])
+    (workload,) = admin._coordinator.rows("workloads", name=joined.name)
+    (first,) = admin._coordinator.rows("versions", workload_id=workload["id"])
     joined.home.models.mkdir()
-    follower, installed, rows = Follower(joined.site), [], admin._way.rows
+    follower, installed, rows = Follower(joined.site), [], admin._coordinator.rows
     monkeypatch.setattr(follower, "install", lambda _, version, training: installed.append(version["version"]))
 
     def follow(version: int, known: list[dict]) -> None:
         model = {"version": version, "digest": "trained", "training": joined.training, "folder": "m", "use": "ask it"}
         (joined.home.models / "newest.json").write_text(json.dumps(model))
-        monkeypatch.setattr(admin._way, "rows", lambda view, **key: known if key["version"] == 7 else rows(view, **key))
-        follower.follow(admin._way, workload)
+        monkeypatch.setattr(
+            admin._coordinator, "rows", lambda view, **key: known if key["version"] == 7 else rows(view, **key)
+        )
+        follower.follow(admin._coordinator, workload)
 
     # The coordinator was set up again: it lacks the site's version, or has another model under its number.
     for version, known in ((7, []), (7, [{**first, "version": 7, "parent_id": 1}]), (1, [])):

@@ -127,7 +127,7 @@ def provenance(base, **config):
 def test_the_steps_of_all_sessions_count(monkeypatch):
     earlier = {6: provenance(1), 7: provenance(1) | {"privacy": {"mode": "record"}}, 8: {"training": None}}
     monkeypatch.setattr(history, "find_version", lambda *given: SimpleNamespace(provenance=earlier[given[-1]]))
-    version = SimpleNamespace(server=None, facts={"workload_id": 1})
+    version = SimpleNamespace(coordinator=None, facts={"workload_id": 1})
     totals = [history.total_steps(version, provenance(base, local_steps=3)) for base in (1, 6, 7, 8)]
     assert totals == [15, 15 + 5 * 2 * 5, None, None]
 

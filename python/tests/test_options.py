@@ -455,7 +455,7 @@ def test_login(
         patch.setattr("federated._client.connections.coordinator.Database.open", lambda self: None)
         patch.setattr("federated._client.connections.coordinator.Database.extension_version", lambda self: VERSION)
         federated.Island("north")._fetch("toy", tmp_path / "toy.safetensors")
-        federated.connect()._fed("session", "list")
+        federated.connect()._coordinator.fed("session", "list")
     assert [words[0] for words in calls] == ["model", "connection", "session"]
     assert [words[-2:] for words in calls] == [("--dsn", "")] * 3
 

@@ -240,7 +240,7 @@ def test_an_adapter_is_exported_only_without_a_correction(server, tmp_path):
         net = peft.PeftModel.from_pretrained(transformers.AutoModelForCausalLM.from_pretrained(base), folder)
         torch.testing.assert_close(net(ids).logits, first.open()[0](ids).logits, atol=1e-3, rtol=0)
     with pytest.raises(FederatedError, match="lacks the correction"):
-        server._fed("model", "import", "as adapter", str(folder))
+        server._coordinator.fed("model", "import", "as adapter", str(folder))
 
 
 def test_ollama_answers_as_fed_ask(server, ollama, tmp_path, capsys):  # noqa: F811
@@ -256,10 +256,10 @@ def test_ollama_answers_as_fed_ask(server, ollama, tmp_path, capsys):  # noqa: F
 
 def test_keys_that_cannot_work_are_refused_with_one_that_can(server, tmp_path):
     server.create("keys", "chat", base=write_base(tmp_path / "base"), public_examples=write("faq.jsonl", FAQ))
-    workload = server._workload("keys")
+    workload = server._coordinator.workload_id("keys")
 
     def plan(**config):
-        return server._way.call("plan_session", base_workload_id=workload, total_rounds=2, config=config)
+        return server._coordinator.call("plan_session", base_workload_id=workload, total_rounds=2, config=config)
 
     for config, remedy in (
         ({"lora": "zero_factor"}, 'set it to "both"'),

@@ -71,7 +71,10 @@ def test_a_site_does_not_start_before_its_agreement_is_recorded(idle, monkeypatc
 
 def test_an_earlier_site_keeps_its_consent_until_it_narrows_it(idle):
     idle.fed("join", *idle.invitation(), "--yes")
-    idle.sql("DELETE FROM federated.agreements WHERE workload_id = %s RETURNING 1", idle.admin._workload(idle.name))
+    idle.sql(
+        "DELETE FROM federated.agreements WHERE workload_id = %s RETURNING 1",
+        idle.admin._coordinator.workload_id(idle.name),
+    )
     assert "Take part" not in idle.fed("join", "--resume", idle.name) and agreement(idle) is None
     assert "Your consent covers any new one." in idle.fed("status", idle.name)
     assert "a new one needs your agreement" in idle.fed("partners", idle.name, "--any-partner=no")

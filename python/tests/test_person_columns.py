@@ -116,5 +116,5 @@ def test_after_a_new_split_only_training_from_version_1_gets_a_figure(clinic):
     version = int(afresh.document["result_version"])
     clinic.expect(version, f"Version {version} on your")
 
-    clinic.creator._way.fed("model", "export", clinic.name, str(export := clinic.folder / "my-model"))
+    clinic.creator._coordinator.fed("model", "export", clinic.name, str(export := clinic.folder / "my-model"))
     clinic.fed("ask", export, "--file", clinic.file)

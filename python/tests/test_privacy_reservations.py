@@ -36,7 +36,9 @@ class Machine:
         name = f"reserved-{secrets.token_hex(4)}"
         self.server.publish(name, {"weights": np.zeros(4, np.float32)})
         training = {"recipe": "table", "recipe_revision": 3, "privacy": TERMS}
-        self.server._way.call("set_training", workload_id=self.server._workload(name), training=training)
+        self.server._coordinator.call(
+            "set_training", workload_id=self.server._coordinator.workload_id(name), training=training
+        )
         return name
 
     def island(self, workload, /, is_held=False, **terms):

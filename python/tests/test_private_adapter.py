@@ -152,7 +152,9 @@ def test_the_guides_command_creates_such_a_workload(server, base, monkeypatch):
     words = shlex.split(command.replace("\\\n", ""))
     assert fed([*words, f"--dsn={server.dsn}", "--yes"]) == 0
     share = {"epsilon_budget": 8}
-    plan = server._way.call("plan_session", base_workload_id=server._workload("notes"), total_rounds=10, config=share)
+    plan = server._coordinator.call(
+        "plan_session", base_workload_id=server._coordinator.workload_id("notes"), total_rounds=10, config=share
+    )
     assert plan["config"]["dp_record"]["trains"] == "adapter" and "only a small gain" in json.dumps(plan["notices"])
 
 
@@ -166,7 +168,7 @@ def test_requests_that_cannot_be_met_are_refused(server, base):
     ):
         with pytest.raises(FederatedError, match=message):
             server.create("refused", recipe, **{**given, "privacy": ADAPTER, **changes})
-    assert not server._way.rows("workloads", name="refused")
+    assert not server._coordinator.rows("workloads", name="refused")
 
 
 def test_a_misspelt_key_is_refused_before_the_draft(capsys):

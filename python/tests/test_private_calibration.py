@@ -69,7 +69,12 @@ def test_the_coordinator_announces_exactly_the_sessions_that_do_not_calibrate(re
 
     def plan(workload, rounds, config):
         given = json.dumps({"epsilon_budget": 3, **config})
-        planned = server._call("federated_plan_session", server._workload(workload), rounds, given)
+        planned = server.query(
+            "SELECT federated_plan_session(%s, %s, %s) AS plan",
+            server._coordinator.workload_id(workload),
+            rounds,
+            given,
+        )[0]["plan"]
         return planned["config"], any("not calibrated" in notice for notice in planned["notices"])
 
     keeps = [{}, {"algorithm": "fed_prox"}, {"secure_aggregation": True, "min_participants": 3}]

@@ -73,15 +73,15 @@ def test_the_command_asks_trains_and_names_the_examples(server, llama, capsys, m
     assert "get no protection" in said and "identifiers (e-mail addresses: 1)" in said and "add --yes" in said
     monkeypatch.setattr(sys.stdin, "isatty", lambda: True)
     monkeypatch.setattr("builtins.input", lambda _: "n")
-    assert commands.run(words) == 0 and not server._way.rows("workloads", name="faq")
+    assert commands.run(words) == 0 and not server._coordinator.rows("workloads", name="faq")
 
     assert commands.run([*words, "--yes"]) == 0
     version, digest = server.version("faq"), hashlib.sha256(file.read_bytes()).hexdigest()
     facts, training = {"file": "faq.jsonl", "examples": 10, "sha256": digest, "version": 1}, version.training
     facts["tokens"] = len(recipe_of(training)._answer_tokens(talks := conversations(FAQ)))
     assert training["public_examples"] == facts
-    assert server._way.rows("lineage", workload="faq")[0]["public_examples"] == facts
-    card = server._way.ask("model_card", version_id=version.facts["version_id"])
+    assert server._coordinator.rows("lineage", workload="faq")[0]["public_examples"] == facts
+    card = server._coordinator.ask("model_card", version_id=version.facts["version_id"])
     assert "10 public examples from `faq.jsonl`" in card and "nothing is known" not in card
     recipe = recipe_of(training)
     assert mean_loss(recipe, version.load(recipe.build()), talks) < 0.6 * mean_loss(recipe, recipe.build(), talks)
@@ -115,23 +115,25 @@ def test_unfit_requests_create_nothing(server, llama, monkeypatch):
     ):
         monkeypatch.setattr(public, f"MAX_{limit}", 1)
         refused(message, file)
-    assert not server._way.rows("workloads", name="unmade")
+    assert not server._coordinator.rows("workloads", name="unmade")
 
 
 def test_public_answers_never_change(server, cluster):
     options = {"labels": test_text.LABELS, "public_examples": labelled("labels.jsonl", DESCRIPTIONS[:2])}
     with pytest.warns(UserWarning, match="no public example: skin"):
         training = server.create("fixed", "text", **options).training
-    number, facts = server._workload("fixed"), training["public_examples"]
+    number, facts = server._coordinator.workload_id("fixed"), training["public_examples"]
 
     def define(**changes):
-        server._way.call("set_training", workload_id=number, training={**training, "public_examples": facts | changes})
+        server._coordinator.call(
+            "set_training", workload_id=number, training={**training, "public_examples": facts | changes}
+        )
 
     define()
     for change in (
         lambda: define(answers=["skin"]),
         lambda: define(examples=3),
-        lambda: server._way.call("set_training", workload_id=number, training=None),
+        lambda: server._coordinator.call("set_training", workload_id=number, training=None),
         lambda: server.create("fixed", "text", labels=test_text.LABELS),
     ):
         with pytest.raises(FederatedError, match="cannot be added"):

@@ -80,7 +80,7 @@ def test_each_algorithm_trains_or_is_refused(cluster, server, tmp_path, monkeypa
         return np.concatenate([array.ravel() for array in model.read(model.travels()).values()])
 
     untrained = weights(first)
-    for algorithm in CLIENT_SIDE if variant else [row["name"] for row in server._way.rows("algorithms")]:
+    for algorithm in CLIENT_SIDE if variant else [row["name"] for row in server._coordinator.rows("algorithms")]:
         given = {**config, "algorithm": algorithm, **({"buffer_size": 1} if algorithm == "fed_buff" else {})}
         if reason := expected_refusal(name, variant, algorithm):
             with pytest.raises(FederatedError, match=reason):

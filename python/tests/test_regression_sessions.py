@@ -75,8 +75,8 @@ def fed(study, capsys):
 def summary_of(run):
     """Return a session's result, once the package and the coordinator are seen to agree on it."""
     version = run.last()
-    ours = version._predictor().summary()
-    theirs = version._way.ask("validation", version_id=version.facts["version_id"])["regression"]
+    ours = version._inner.predictor().summary()
+    theirs = version.server._coordinator.ask("validation", version_id=version.facts["version_id"])["regression"]
     approximate = {key: [*map(pytest.approx, ours[key])] for key in ("coefficients", "adjusted") if key in ours}
     if test := ours.get("proportional_hazards"):
         terms = [*map(pytest.approx, test["terms"])]
@@ -138,7 +138,7 @@ def test_a_refit_is_validated_by_its_own_sites_alone(study, fed):
     folds, external = fed(*validate, "--folds", 2), fed(*validate, "--at", SITES[3])
     assert (folds["overall"]["rows"], folds["rounds"], folds.get("changed")) == (len(patients().drop(3)), 12, None)
     assert (external["kind"], external["overall"]["rows"]) == ("external", len(patients().loc[3]))
-    rows = sorted(study.creator._way.rows("sessions"), key=lambda row: str(row["created_at"]))
+    rows = sorted(study.creator._coordinator.rows("sessions"), key=lambda row: str(row["created_at"]))
     assert [row["name"].split(": ")[1] for row in rows[-3:]] == ["fold 1 of 2", "fold 2 of 2", "evaluation"]
     assert rows[-3]["created_at"] != rows[-2]["created_at"]
 
@@ -153,7 +153,7 @@ def test_a_fit_goes_on_without_a_lost_site(study):
     run = study.start(seed=13, make_current="never")
     assert "without the rows of 1 of the 4 sites" in run.document["reason"]
     assert_pooled(summary_of(run), pooled("cox", patients().drop(3)))
-    html = study.creator._way.ask("report", version_id=run.last().facts["version_id"])
+    html = study.creator._coordinator.ask("report", version_id=run.last().facts["version_id"])
     assert f"Training rows</td><td>{len(patients().drop(3))}<" in html and "<td>cox-3</td><td>no</td>" in html
     assert "<td>stage: 2</td>" in html
 
@@ -175,7 +175,7 @@ def test_secure_aggregation_is_exact_and_unmasks_no_sum_without_a_lost_site(stud
 def test_tenants_are_sites_with_pooled_metrics_and_a_small_one_is_skipped(study, fed, cluster, url, family):  # noqa: F811
     study.creator.create(name := f"{family}-tenants", "regression", **options_of(family))
     admin = federated.connect(url=url, token=token(cluster, "root", "admin"))
-    code = create_invitation(admin._way, admin._workload(name), name, None, 5)["code"]
+    code = create_invitation(admin._coordinator, admin._coordinator.workload_id(name), name, None, 5)["code"]
     rows = pd.concat([patients(), patients(11).rename(lambda _: 9)])
     rows.to_csv(file := study.folder / f"{name}.csv", index_label="ward")
     # The small tenant still has too few rows for each term.

@@ -39,7 +39,7 @@ def test_results_arrive_in_order(cluster: Cluster, server: federated.Server, tmp
         thread.join(PATIENCE)
     assert set((tmp_path / "tried").read_text().split()) == {"2"}
     (tmp_path / "repaired").touch()
-    server._call("federated_rollback", server._workload("ordered"), 5)
+    server._coordinator.call("rollback", workload_id=server._coordinator.workload_id("ordered"), version=5)
     island._options["once"] = str(runs[-1].id)
     island.run("ordered", {}, step, samples=1)
     expected = [f"{version} {run.id} {int(version == 5)}" for version, run in enumerate(runs, 2)]

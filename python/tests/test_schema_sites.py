@@ -30,7 +30,7 @@ def test_the_printed_command_creates_the_workload_from_the_edited_draft(clinic, 
     create = ("workload", "create", "drafted-schema", "--recipe=chat", f"--base={base}", f"--like={sample}")
     create += ("--target=out", "--group=person", "--option=system=Be brief.", "--dsn", clinic.cluster.dsn("alice"))
     command = clinic.fed(*create, "--draft", file).splitlines()[-1]
-    assert not clinic.creator._way.rows("workloads", name="drafted-schema")
+    assert not clinic.creator._coordinator.rows("workloads", name="drafted-schema")
     assert "already exists" in clinic.fed(*create, "--draft", file, status=1)
     schema = json.loads(file.read_text())
     schema["properties"]["guest"]["pattern"] = "^Mc"

@@ -16,6 +16,7 @@ from support.waiting import PATIENCE, status_of, until
 import federated
 from federated import FederatedError, Task
 from federated._client.connections.coordinator import OVER
+from federated._client.stored_versions import StoredVersion
 from federated._local.cluster import Cluster
 
 
@@ -38,10 +39,10 @@ def current(server: federated.Server, workload: str) -> Any:
 def test_refusals_come_in_the_words_of_the_server(server: federated.Server, workload: str) -> None:
     run = server.start(workload, 1)
     run.cancel()
-    connection = server._database.connection
+    connection = server._coordinator.connection
     with pytest.raises(FederatedError, match=r'^session .* cannot be resumed\. Its status is "cancelled"$'):
         run.resume()
-    assert server._database.connection is connection and not connection.closed
+    assert server._coordinator.connection is connection and not connection.closed
 
 
 def test_numbers_of_numpy_and_pytorch(server: federated.Server, workload: str) -> None:
@@ -127,7 +128,7 @@ def test_training_that_only_harms_leaves_the_model_as_it_was(
 def test_a_server_that_was_away_between_two_cells(cluster: Cluster, server: federated.Server, workload: str) -> None:
     run = server.start(workload, 1)
     with cluster.connect() as admin:
-        admin.execute("SELECT pg_terminate_backend(%s)", [server._database.connection.info.backend_pid])
+        admin.execute("SELECT pg_terminate_backend(%s)", [server._coordinator.connection.info.backend_pid])
     run.cancel()
     assert run.status == "cancelled"
 
@@ -135,20 +136,20 @@ def test_a_server_that_was_away_between_two_cells(cluster: Cluster, server: fede
 def test_a_connection_that_is_lost_with_a_late_answer(
     cluster: Cluster, server: federated.Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert server._database.connection.info.get_parameters()["tcp_user_timeout"] == "30000"
+    assert server._coordinator.connection.info.get_parameters()["tcp_user_timeout"] == "30000"
     monkeypatch.setattr("federated._client.connections.coordinator.PATIENCE", 1e-6)
     with cluster.connect() as admin:
-        admin.execute("SELECT pg_terminate_backend(%s)", [server._database.connection.info.backend_pid])
+        admin.execute("SELECT pg_terminate_backend(%s)", [server._coordinator.connection.info.backend_pid])
     assert server.query("SELECT * FROM (VALUES (1)) AS here (n)") == [{"n": 1}]
 
 
 def test_a_workload_by_its_id_and_however_its_accents_are_written(cluster: Cluster, server: federated.Server) -> None:
     server.publish("Größe", {"w": np.ones(1)})
-    number = server._workload("Größe")
+    number = server._coordinator.workload_id("Größe")
     apart = unicodedata.normalize("NFD", "Größe")
     with cluster.connect() as admin:
         admin.execute("UPDATE federated.workloads SET name = %s WHERE id = %s", [apart, number])
-    assert server._workload("Größe") == server._workload(str(number)) == number
+    assert server._coordinator.workload_id("Größe") == server._coordinator.workload_id(str(number)) == number
 
 
 def test_a_wrong_config_publishes_nothing(server: federated.Server) -> None:
@@ -158,13 +159,13 @@ def test_a_wrong_config_publishes_nothing(server: federated.Server) -> None:
         with pytest.raises(FederatedError, match=words):
             server.create("never made", "table", config=config, **about)
     with pytest.raises(FederatedError, match='there is no workload "never made"'):
-        server._workload("never made")
+        server._coordinator.workload_id("never made")
 
 
 def test_a_start_whose_answer_is_lost_is_not_sent_again(
     server: federated.Server, workload: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    connection = server._database.connection
+    connection = server._coordinator.connection
     execute = connection.execute
 
     def lose_the_answer(sql: str, parameters: Any = None) -> Any:
@@ -203,7 +204,7 @@ def test_measures_stay_with_the_versions(cluster: Cluster, server: federated.Ser
 
 def test_a_retired_version_is_named_with_those_that_remain(server: federated.Server) -> None:
     kept = server.publish("retiring", {"w": np.zeros(1, np.float32)})
-    retired = federated.Version(server, {**kept.facts, "version": 7, "status": "retired"})
+    retired = StoredVersion(server._coordinator, {**kept.facts, "version": 7, "status": "retired"})
     with pytest.raises(
         FederatedError, match=r'version 7 of workload "retiring" is retired.* still have weights are 1$'
     ):

@@ -98,17 +98,17 @@ def test_new_values_are_checked_and_nothing_else_changes(server, cluster, base, 
     printed = capsys.readouterr()
     assert json.loads(printed.out)["changed"] == {"max_length": 900, "system": ""}
     assert "takes at most 600 tokens" in printed.err
-    (workload,) = server._way.rows("workloads", name="checked")
+    (workload,) = server._coordinator.rows("workloads", name="checked")
     assert workload["training"] == first | {"options": TASK | {"max_length": 900}}
     assert server.version("checked").training == first
 
 
 def test_other_workloads_change_only_what_they_have(server, base, tmp_path):
     def stored(name):
-        return server._way.rows("workloads", name=name)[0]["training"]
+        return server._coordinator.rows("workloads", name=name)[0]["training"]
 
     first = {"recipe": "chat", "base": server.create("revision-1", "chat", base=str(base)).training["base"]}
-    server._way.call("set_training", workload_id=server._workload("revision-1"), training=first)
+    server._coordinator.call("set_training", workload_id=server._coordinator.workload_id("revision-1"), training=first)
     server.set_options("revision-1", max_length=64)
     assert stored("revision-1") == first | {"options": {"max_length": 64}}
     with pytest.raises(FederatedError, match="declares no task"):
@@ -126,7 +126,7 @@ def test_other_workloads_change_only_what_they_have(server, base, tmp_path):
 def test_record_level_privacy_keeps_its_terms_and_the_sites_account(server, base):
     first = server.create("noisy-attempts", "chat", base=str(base), epsilon=3, **TASK).training
     server.set_options("noisy-attempts", max_length=128, system=SECOND)
-    (workload,) = server._way.rows("workloads", name="noisy-attempts")
+    (workload,) = server._coordinator.rows("workloads", name="noisy-attempts")
     assert workload["training"] == first | {"options": first["options"] | {"max_length": 128, "system": SECOND}}
     before = settings_with(training=first)
     terms = accounts.terms(before, "mails")
@@ -137,7 +137,7 @@ def test_a_template_without_system_messages_still_gets_the_new_one(server, tmp_p
     strict = write_base(tmp_path / "strict", TEMPLATES["strict"][0])
     server.create("no-system-role", "chat", base=str(strict), **TASK)
     server.set_options("no-system-role", system=SECOND)
-    recipe = recipe_of(server._way.rows("workloads", name="no-system-role")[0]["training"])
+    recipe = recipe_of(server._coordinator.rows("workloads", name="no-system-role")[0]["training"])
     talk = [*recipe._spec.declaration.prompt(["Hello"]), {"role": "assistant", "content": "Yes."}]
     assert SECOND in recipe.tokenizer.decode(recipe.sequences(talk)[0].ids)
 

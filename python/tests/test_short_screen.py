@@ -124,7 +124,9 @@ def test_every_recipe_keeps_the_summary_short_and_complete(idle, checked_screen,
 
 def test_with_tenants(idle, checked_screen, sites):
     divide(idle.file)
-    invitation = create_invitation(sites.admin._way, sites.admin._workload(idle.name), idle.name, None, 2)
+    invitation = create_invitation(
+        sites.admin._coordinator, sites.admin._coordinator.workload_id(idle.name), idle.name, None, 2
+    )
     Path("code").write_text(invitation["code"])
     lines = checked_screen(idle.api.url, idle.file, "--code-file=code", "--by=ward")
     assert starting(".*also covers future tenants", lines) and starting(".*reveal each tenant's label counts", lines)

@@ -72,7 +72,7 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
     data = clinic.events("data")[-1]
     assert (data["examples"], data["sha256"]) == (80, hashlib.sha256(clinic.file.read_bytes()).hexdigest())
     declared = "SELECT num_samples FROM federated.consents WHERE workload_id = %s"
-    workload = clinic.creator._workload(name)
+    workload = clinic.creator._coordinator.workload_id(name)
     assert 80 > clinic.events("sending")[-1]["num_samples"] == clinic.sql(declared, workload)
 
     # An export loses most diagnoses, the next one fails, and the third is complete.
@@ -378,14 +378,14 @@ def test_a_failed_installation_is_reported_once(joined: Clinic, monkeypatch: pyt
     attempts, install = [], follower.install
     monkeypatch.setattr(follower, "install", lambda *given: attempts.append(now[0]) or install(*given))  # type: ignore[func-returns-value]
     for now[0] in (0, 29, 30, 89, 90):
-        follower.follow(creator._way, creator._way.rows("workloads", name=joined.name)[0])  # type: ignore[arg-type]
+        follower.follow(creator._coordinator, creator._coordinator.rows("workloads", name=joined.name)[0])  # type: ignore[arg-type]
     (said,) = joined.capsys.readouterr().out.splitlines()
     assert attempts == [0, 30, 90] and "version 1 could not be installed: [Errno 17] File exists" in said
     assert "Problem: version 1 could not be installed: [Errno 17] File exists" in joined.fed("status")
     (joined.home.models / ".new").unlink()
     monkeypatch.setattr(follower.background, "resume", lambda _: None)
     now[0] = 210
-    follower.follow(creator._way, creator._way.rows("workloads", name=joined.name)[0])  # type: ignore[arg-type]
+    follower.follow(creator._coordinator, creator._coordinator.rows("workloads", name=joined.name)[0])  # type: ignore[arg-type]
     assert "uses version 1 now" in joined.capsys.readouterr().out and not joined.site.status.install_problem
 
 

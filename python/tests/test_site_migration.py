@@ -312,8 +312,10 @@ def test_a_custom_recipe_is_closed_once_it_reads_conversations(joined, monkeypat
 
 def test_a_join_to_a_closed_workload_does_not_spend_the_invitation(clinic, monkeypatch):
     monkeypatch.setattr(runner, "run", lambda data: print("started"))
-    workload, invitation = clinic.creator._workload(clinic.name), clinic.invitation()
-    clinic.creator._way.call("set_training", workload_id=workload, training={**clinic.training, "recipe_revision": 2})
+    workload, invitation = clinic.creator._coordinator.workload_id(clinic.name), clinic.invitation()
+    clinic.creator._coordinator.call(
+        "set_training", workload_id=workload, training={**clinic.training, "recipe_revision": 2}
+    )
     said = said_by(clinic, "join", *invitation, "--yes", status=1)
     assert "this workload is closed" in said and "the code is still valid" in said and not clinic.home.path.exists()
     clinic.redefine()

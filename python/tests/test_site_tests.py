@@ -149,7 +149,9 @@ def test_the_forecast_adds_up_the_tenants_that_score(idle, base, tmp_path):
     rows = [row | {"shop": shop} for shop, size in sizes.items() for row in requests(0, size)]
     idle.name, idle.file = "scoring-tenants", write(tmp_path / "rows.jsonl", rows)
     idle.creator.create(idle.name, "chat", base=str(base), **TASK)
-    code = create_invitation(idle.admin._way, idle.admin._workload(idle.name), idle.name, None, 3)["code"]
+    code = create_invitation(
+        idle.admin._coordinator, idle.admin._coordinator.workload_id(idle.name), idle.name, None, 3
+    )["code"]
     (code_file := tmp_path / "code").write_text(code)
     screen = idle.fed("join", idle.api.url, idle.file, "--code-file", code_file, "--by=shop", "--yes", "--redact=no")
     (data := TenantData(open_site(idle.name))).read()
@@ -305,7 +307,7 @@ def test_a_site_keeps_its_model_unless_it_is_overruled(clinic):
 
     return_to_good()
     last = train_and_decline()
-    clinic.sql("SELECT federated_delete_version(%s, %s)", clinic.creator._workload(clinic.name), good)
+    clinic.sql("SELECT federated_delete_version(%s, %s)", clinic.creator._coordinator.workload_id(clinic.name), good)
     wait_for(last)
 
 

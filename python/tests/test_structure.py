@@ -67,7 +67,7 @@ def imports(name: str, path: Path, modules: dict[str, Path]) -> Iterator[str]:
 def test_no_module_needs_itself() -> None:
     modules = files()
     needs = {name: {*imports(name, path, modules)} for name, path in modules.items() if name != "federated"}
-    assert needs["federated._client.run"] >= {"federated._client.versions", "federated._client.display"}
+    assert needs["federated._client.session"] >= {"federated._client.stored_versions", "federated._client.display"}
     # Raises CycleError, which names the circle.
     TopologicalSorter(needs).prepare()
 
@@ -225,7 +225,7 @@ def test_the_package_offers_only_its_public_names() -> None:
 
 
 def test_a_run_offers_only_what_users_call() -> None:
-    run = federated.Run(SimpleNamespace(_way=None), "id")
+    run = federated.Run(None, SimpleNamespace(id="id"))
     offered = "best cancel comparison contributions document expected_seconds follow history id last name notices pause"
     assert public(run) == [*offered.split(), "resume", "rounds", "server", "status", "wait"]
 

@@ -24,7 +24,7 @@ from support.coordinator import TREE
 from support.waiting import until
 
 import federated
-from federated._client.versions import Version
+from federated._client.stored_versions import StoredVersion
 from federated._commands import run, simulate
 from federated._evaluate import losses
 from federated._evaluate.verdict import direction
@@ -399,7 +399,7 @@ def test_a_failure_after_training_keeps_and_names_the_weights(patients, monkeypa
     def fail(*_, **__):
         raise OSError(errno.ENOSPC, "No space left on device")
 
-    monkeypatch.setattr(Version, "_save_folder", fail)
+    monkeypatch.setattr(StoredVersion, "save_folder", fail)
     assert fed(f"simulate {HOSPITALS} --rounds 1 --compare no") == 1 and leftovers() == []
     assert "weights are kept in simulation/model.safetensors" in capsys.readouterr().out
     assert fed("ask simulation/model.safetensors --file patients.csv") == 0

@@ -39,7 +39,7 @@ def test_the_remedy_for_missing_classes(name):
         for title, (rounds, config) in SESSIONS.items():
             run = consortium.start(rounds, config)
             consortium.wait_until(
-                lambda run=run: bool(consortium.server._way.rows("sessions", id=run.id)[0]["finished_at"])
+                lambda run=run: bool(consortium.server._coordinator.rows("sessions", id=run.id)[0]["finished_at"])
             )
             run.best().load(baselines.model.target)
             found[title] = baselines.test({}, test)

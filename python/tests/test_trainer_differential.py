@@ -200,7 +200,7 @@ def compare_with_plain_loop(case: Combination, run: Any, rounds: Rounds) -> None
         before = weights_of(joint)
         plain.load_state_dict(joint.state_dict())
         train_plainly(case, plain, number, plain_steps)
-        run._version(report["version_id"]).load(joint)
+        run._inner.version(report["version_id"]).load(joint)
         error, update = weights_of(joint) - weights_of(plain), weights_of(plain) - before
         assert error.norm() <= 1e-3 * update.norm() + 1e-6, f"round {number}"
     assert (weights_of(joint) - initial).norm() > 0.005

@@ -141,7 +141,9 @@ def test_a_tenant_in_doubt_stays_out_and_one_answer_covers_all(idle, monkeypatch
     served = []
     monkeypatch.setattr(runner, "run", lambda data: (data.record(), served.append(len(data.members))))
     write_visits(idle.file, [1, 1.6, 1.7])
-    code = create_invitation(idle.admin._way, idle.admin._workload(idle.name), idle.name, None, 3)["code"]
+    code = create_invitation(
+        idle.admin._coordinator, idle.admin._coordinator.workload_id(idle.name), idle.name, None, 3
+    )["code"]
     Path("code").write_text(code)
     assert 'Tenant "1": ' in idle.fed("join", idle.api.url, idle.file, "--code-file=code", "--by=ward", "--yes")
     assert 'Tenants in the state "in doubt": 2.' in idle.fed("status", "--check", status=1)
@@ -168,7 +170,7 @@ def test_a_new_split_needs_more_than_yes(idle):
     agreed = idle.site.settings
     assert agreed.split_changed_at and agreed.answers[GROUP] == "patient_id"
     # The Island has not started, and its first task must already be marked.
-    (island,) = idle.admin._way.rows("islands", host_id=idle.name)
+    (island,) = idle.admin._coordinator.rows("islands", host_id=idle.name)
     assert island["capabilities"]["data"][idle.name]["terms"]["split_changed_at"] == agreed.split_changed_at
     assert "--group none, or add --accept-changes" in idle.fed(*resume, "--group=none", "--yes", status=1)
     idle.site.save(before)

@@ -98,7 +98,7 @@ def test_folds_resume_and_give_the_same_figures_with_secure_aggregation(study, f
     def interrupt(number, step):
         raise KeyboardInterrupt
 
-    (validation := Validation(study.version, {}, again=False)).plan_cross_validation(2, None, None)
+    (validation := Validation(study.version._inner, {}, again=False)).plan_cross_validation(2, None, None)
     # While one site is frozen, the first fold cannot end.
     os.kill(study.sites["north"].pid, signal.SIGSTOP)
     try:
@@ -111,7 +111,7 @@ def test_folds_resume_and_give_the_same_figures_with_secure_aggregation(study, f
     fold = first.wait(show=False).last()
     with pytest.raises(federated.FederatedError, match="cannot become current"):
         fold.publish()
-    assert f"{fold.number}\tno\tfold\t" in study.creator._way.fed("model", "list", NAME)
+    assert f"{fold.number}\tno\tfold\t" in study.creator._coordinator.fed("model", "list", NAME)
     command = ("model", "validate", NAME, "--folds", 2)
     assert "needs 1 more session." in fed(*command, "--dry-run")
     plain = fed(*command, "--json")
@@ -137,7 +137,7 @@ def test_folds_resume_and_give_the_same_figures_with_secure_aggregation(study, f
     assert study.creator.version(NAME).number == study.version.number
 
     # The folds do not hide the model, and every command shows the verdict that the validation has changed.
-    judgement, where = study.run.document["outcome"]["judgement"], ("--dsn", study.creator._way.dsn)
+    judgement, where = study.run.document["outcome"]["judgement"], ("--dsn", study.creator._coordinator.dsn)
     versions = on_a_terminal("model", "list", NAME, *where)
     assert versions[1].split()[:2] == [str(study.version.number), "yes"] and "fold" not in "".join(versions)
     (session,) = (line for line in on_a_terminal("session", "list", *where) if line.startswith(study.run.id[:8]))

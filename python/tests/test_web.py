@@ -230,23 +230,23 @@ def test_pages_of_any_length(cluster: Cluster, url: str, monkeypatch: pytest.Mon
     server = federated.connect(url=url, token=token(cluster, "web-alice", "creator"))
     for _ in range(3):
         server.publish("web-pages", {"w": np.zeros(2)})
-    request = server._way.request  # type: ignore[attr-defined]
-    monkeypatch.setattr(server._way, "request", lambda path: request(f"{path}&limit=2"))
-    assert [row["version"] for row in server._way.rows("versions", workload="web-pages")] == [1, 2, 3]
+    request = server._coordinator.request  # type: ignore[attr-defined]
+    monkeypatch.setattr(server._coordinator, "request", lambda path: request(f"{path}&limit=2"))
+    assert [row["version"] for row in server._coordinator.rows("versions", workload="web-pages")] == [1, 2, 3]
 
 
 def test_pages_have_an_order(cluster: Cluster, url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     server = federated.connect(url=url, token=token(cluster, "web-alice", "creator"))
     asked: list[str] = []
-    request = server._way.request  # type: ignore[attr-defined]
+    request = server._coordinator.request  # type: ignore[attr-defined]
 
     def note(path: str) -> Any:
         asked.append(path)
         return request(path)
 
-    monkeypatch.setattr(server._way, "request", note)
+    monkeypatch.setattr(server._coordinator, "request", note)
     for view in ("workloads", "versions", "sessions", "contributions", "events"):
-        server._way.rows(view)
+        server._coordinator.rows(view)
     assert asked and all("order=" in path for path in asked)
 
 

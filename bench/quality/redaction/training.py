@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from federated import Run
+from federated._client.session import Session
 from federated._commands import run as fed
 from federated._local.fed_simulate.consortium import Consortium
 from federated._read.example import Example
@@ -104,5 +104,5 @@ def train(task: Task, secrets: Sequence[Secret], side: int, arm: Arm, exports: P
         return Training({"CPU seconds": seconds, "session": run.document, "log": log}, unplanted)
 
 
-def has_ended(run: Run) -> bool:
+def has_ended(run: Session) -> bool:
     return run.status in ("completed", "failed", "cancelled")

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import psutil
-from federated._client.run import Run
+from federated._client.session import Session
 from federated._commands import run as fed
 from federated._local.fed_serve import http, tokens
 from federated._local.fed_serve.network import free_port
@@ -36,7 +36,7 @@ def write_site(file: Path, task: Task, rows: list[Row]) -> str:
     return str(file)
 
 
-def post_readme_request(stack: ExitStack, consortium: Consortium) -> Run:
+def post_readme_request(stack: ExitStack, consortium: Consortium) -> Session:
     """Send the body of the README's request through nginx, and PostgREST or else the tests' stand-in for it."""
     coordinator, port = consortium.coordinator, free_port()
     if not http.find("postgrest"):
@@ -50,7 +50,7 @@ def post_readme_request(stack: ExitStack, consortium: Consortium) -> Run:
     request = urllib.request.Request(f"https://127.0.0.1:{port}/api/v1/federated/sessions", body.encode(), headers)
     tls = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=coordinator.tls / "ca.pem"))
     with urllib.request.build_opener(urllib.request.ProxyHandler({}), tls).open(request) as response:
-        return Run(consortium.server, json.load(response)["id"])
+        return Session(consortium.creator.coordinator, json.load(response)["id"])
 
 
 def measure_sites(consortium: Consortium, measure: Callable[[psutil.Process], float]) -> Iterator[float]:
@@ -75,8 +75,8 @@ def peak_bytes(consortium: Consortium) -> float:
     return max(measure_sites(consortium, peak_resident))
 
 
-def has_passed(run: Run, number: int) -> bool:
-    (row,) = run.server._way.rows("sessions", id=run.id)
+def has_passed(run: Session, number: int) -> bool:
+    (row,) = run.coordinator.rows("sessions", id=run.id)
     return bool(row["current_round"] > number or row["status"] in ("completed", "failed", "cancelled"))
 
 

@@ -24,8 +24,9 @@ from ..recipes.drafts import UNPROTECTED, Drafter, DraftSample, with_plain_group
 from ..recipes.privacy_option import check_privacy_option
 from .base_transfer.selection import for_creation
 from .connections.coordinator import Coordinator
+from .creator import Creator
 from .option_change import CHANGEABLE_OPTIONS, why_fixed
-from .versions import Version
+from .stored_versions import StoredVersion
 
 if TYPE_CHECKING:
     from ..recipes.public import PublicExamples, Reader
@@ -129,10 +130,8 @@ def define_workload(
     return NewWorkload(name, recipe_of(training), examples, existing)
 
 
-def publish_workload(
-    coordinator: Coordinator, workload: NewWorkload, publish: Callable[[str, Any, Mapping[str, str]], Version]
-) -> Version:
-    """Build the first model, upload it with `publish`, and store the definition with the facts about that version."""
+def publish_workload(creator: Creator, workload: NewWorkload) -> StoredVersion:
+    """Build the first model, upload it, and store the definition with the facts about that version."""
     from ..recipes import creation
 
     net, examples = creation.tried_model(workload.recipe), workload.public_examples
@@ -141,7 +140,7 @@ def publish_workload(
         examples.train(net)
     # The coordinator exports an upload unchanged, so this file must name its recipe itself, for fed ask and load().
     definition = {key: value for key, value in training.items() if key not in creation.ADVISORY_KEYS}
-    version = publish(workload.name, net, {PREFIX + "training": json.dumps(plain(definition))})
+    version = creator.publish(workload.name, net, {PREFIX + "training": json.dumps(plain(definition))})
     if "base" in training:
         # An upload of the base may follow.
         del net
@@ -150,7 +149,7 @@ def publish_workload(
         facts = {**examples.description, "version": version.number, "answers": examples.public_answers}
         training = {**training, "public_examples": facts}
     training = creation.with_required_version(training, workload.existing)
-    coordinator.call("set_training", workload_id=version.facts["workload_id"], training=training)
+    creator.coordinator.call("set_training", workload_id=version.facts["workload_id"], training=training)
     return version
 
 

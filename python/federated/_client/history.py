@@ -10,16 +10,16 @@ from typing import Any
 from .._evaluate.scoring.next_step import ENOUGH_STEPS, VersionHistory
 from .._workload.training import TrainingSpec
 from ..errors import FederatedError
-from .versions import Version, find_version
+from .stored_versions import StoredVersion, find_version
 
 # fed would take such a name for an option, or for another workload's id.
 MISLEADING_NAME = re.compile(r"^-|^\d+$|[\x00-\x1f\x7f]")
 
 
-def history_of(version: Version) -> VersionHistory | None:
+def history_of(version: StoredVersion) -> VersionHistory | None:
     """Return the version's history, or None if it cannot be read. A test that took hours must not fail for that."""
     try:
-        (workload,) = version._way.rows("workloads", id=version.facts["workload_id"])
+        (workload,) = version.coordinator.rows("workloads", id=version.facts["workload_id"])
         facts, training = version.provenance, workload.get("training") or {}
         is_pretrained = "public_examples" in training
         steps = None if is_pretrained else total_steps(version, facts)
@@ -49,7 +49,7 @@ def is_plain_session(facts: Mapping[str, Any]) -> bool:
     return config.get("aggregation") == "mean" and not is_protected
 
 
-def total_steps(version: Version, facts: Mapping[str, Any]) -> int | None:
+def total_steps(version: StoredVersion, facts: Mapping[str, Any]) -> int | None:
     """Add up the steps of the version and its ancestors, until they are enough."""
     total = 0
     while (steps := session_steps(facts)) is not None:
@@ -57,7 +57,7 @@ def total_steps(version: Version, facts: Mapping[str, Any]) -> int | None:
         base = facts["lineage"][-1]["base_version"]
         if base == 1 or total >= ENOUGH_STEPS:
             return total
-        facts = find_version(version.server, version.facts["workload_id"], base).provenance
+        facts = find_version(version.coordinator, version.facts["workload_id"], base).provenance
     return None
 
 

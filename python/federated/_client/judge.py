@@ -12,7 +12,7 @@ from .._island.task import numbers
 from .._util.values import need_function
 from .._workload.metrics import less_is_better
 from ..errors import FederatedError
-from .versions import TEST_ROWS, Version
+from .stored_versions import TEST_ROWS, StoredVersion
 
 
 def named(metrics: Mapping[str, float]) -> dict[str, float]:
@@ -35,7 +35,7 @@ class Judge:
         # A round that closes while the best model is being nominated must not change the choice.
         self.last_version = math.inf
 
-    def look_at(self, version: Version) -> None:
+    def look_at(self, version: StoredVersion) -> None:
         """Measures a version. One that cannot be measured is worse than any other, and no reason to end."""
         metrics: dict[str, float] = {}
         try:
@@ -52,9 +52,9 @@ class Judge:
             warnings.warn(f"held_out could not evaluate {version}: {error}", stacklevel=2)
         self.metric = self.metric or next(iter(metrics), "")
         self.found[version.facts["version_id"]] = named(metrics)
-        version._note_held_out(metrics)
+        version.note_held_out(metrics)
 
-    def remember(self, versions: Sequence[Version]) -> None:
+    def remember(self, versions: Sequence[StoredVersion]) -> None:
         """Take over the stored evaluations of a session's versions."""
         # The figures of a recorded test are no results of the user's function.
         known = [one for one in versions if one.facts.get("held_out") and TEST_ROWS not in one.facts["held_out"]]

@@ -11,7 +11,7 @@ from .._use.scorecards.scorecard import Scorecard
 from .._util.text import print_wrapped, shell_words, warn
 from ..errors import NO_CONNECTION, FederatedError
 from .connections.web import Web
-from .versions import TEST_ROWS, Version, find_version
+from .stored_versions import TEST_ROWS, StoredVersion, find_version
 
 NOTICE = (
     "Only the numbers will be sent, and no noise protects them. Anyone who can see the version can read them: its"
@@ -25,7 +25,7 @@ OTHER_TEST = "the figures of another test or comparison"
 SCORING_RULES = "scoring_rules"
 
 
-def metrics_of(scores: Mapping[str, Any], rival: Version | None) -> dict[str, float]:
+def metrics_of(scores: Mapping[str, Any], rival: StoredVersion | None) -> dict[str, float]:
     """Flatten a model's figures. The names of fields are left out, because they come from the file."""
     figures = scores["figures"] | {f"{name}_difference": one for name, one in scores.get("differences", {}).items()}
     metrics = {TEST_ROWS: scores["examples"], "compared_version": rival.number if rival else None}
@@ -51,7 +51,7 @@ def identifying(metrics: Mapping[str, float]) -> dict[str, float]:
     return {name: value for name, value in metrics.items() if not name.startswith((THRESHOLD, SCORING_RULES))}
 
 
-def stored_metrics(version: Version) -> dict[str, float]:
+def stored_metrics(version: StoredVersion) -> dict[str, float]:
     return version.facts.get("held_out") or {}
 
 
@@ -60,36 +60,36 @@ def other_metrics(stored: Mapping[str, float]) -> str | None:
     return f"other held-out metrics ({', '.join(stored):.100})" if stored and TEST_ROWS not in stored else None
 
 
-def conflict_text(version: Version, reason: str, remedy: str) -> str:
+def conflict_text(version: StoredVersion, reason: str, remedy: str) -> str:
     version_id = version.facts["version_id"]
     removal = f"in psql: SELECT federated_set_held_out({version_id}, '{{}}')"
-    if isinstance(version._way, Web):
+    if isinstance(version.coordinator, Web):
         removal = f'over HTTP: POST /rpc/set_held_out with {{"version_id": {version_id}, "metrics": {{}}}}'
     return (
         f"version {version.number} (ID {version_id}) has {reason}, which --record does not replace. {remedy} {removal}"
     )
 
 
-def refusal(version: Version, reason: str) -> FederatedError:
+def refusal(version: StoredVersion, reason: str) -> FederatedError:
     conflict = conflict_text(version, reason, "Leave out --record, or first remove them")
     return FederatedError(f"nothing was recorded, because {conflict}")
 
 
-def warn_of_conflicts(versions: Mapping[str, Version], conflicts: Mapping[str, str]) -> None:
+def warn_of_conflicts(versions: Mapping[str, StoredVersion], conflicts: Mapping[str, str]) -> None:
     for name, reason in conflicts.items():
         warn(conflict_text(versions[name], reason, "To record this test instead, first remove them"))
 
 
-def check_versions(versions: Mapping[str, Version]) -> None:
+def check_versions(versions: Mapping[str, StoredVersion]) -> None:
     """Refuse before a model is loaded, if no test can be stored. The first version is the one that is asked."""
     asked, reasons = next(iter(versions.values())), [other_metrics(stored_metrics(one)) for one in versions.values()]
     if reasons[0] and all(reasons):
         raise refusal(asked, reasons[0])
     # The coordinator does not say whom it takes the caller for, but it shows the sites' summaries only to the owner.
-    (workload,) = asked._way.rows("workloads", id=asked.facts["workload_id"])
+    (workload,) = asked.coordinator.rows("workloads", id=asked.facts["workload_id"])
     if (owner := owner_of(asked.facts)) == owner_of(workload):
         try:
-            asked._way.ask("site_data", workload_id=asked.facts["workload_id"])
+            asked.coordinator.ask("site_data", workload_id=asked.facts["workload_id"])
         except FederatedError as error:
             if error.exit_code == NO_CONNECTION:
                 raise
@@ -102,7 +102,7 @@ def owner_of(row: Mapping[str, Any]) -> Any:
     return row.get("owner_role", row.get("owner"))
 
 
-def check_test(versions: Mapping[str, Version], scorecard: Scorecard, compares_base: bool) -> None:
+def check_test(versions: Mapping[str, StoredVersion], scorecard: Scorecard, compares_base: bool) -> None:
     """Refuse before any answer is generated, if the file is incomplete or every version has another test."""
     if scorecard.examples is None:
         return
@@ -142,7 +142,7 @@ def extended(stored: Mapping[str, float], metrics: Mapping[str, float]) -> dict[
     return {**(identifying(metrics) if has_thresholds else metrics), **stored}
 
 
-def record(versions: Mapping[str, Version], scorecard: Scorecard) -> None:
+def record(versions: Mapping[str, StoredVersion], scorecard: Scorecard) -> None:
     """Store the scores with each version that has no other test. The first version is the one that is asked."""
     scores = scorecard.scores
     scored = min((one["examples"] for one in scores.values()), default=0)
@@ -150,7 +150,7 @@ def record(versions: Mapping[str, Version], scorecard: Scorecard) -> None:
     pending, conflicts = {}, {}
     for name, version in versions.items():
         # Generating the answers may have taken hours.
-        stored = stored_metrics(find_version(version.server, version.facts["workload_id"], version.number))
+        stored = stored_metrics(find_version(version.coordinator, version.facts["workload_id"], version.number))
         rival = versions.get(scores[name].get("compared_with", ""))
         merged = extended(stored, metrics_of(scores[name], rival))
         if merged is None or other_metrics(stored):
@@ -166,10 +166,11 @@ def record(versions: Mapping[str, Version], scorecard: Scorecard) -> None:
         print_wrapped(f"The scores are recorded with {recorded}.", file=sys.stderr)
 
 
-def store(versions: Mapping[str, Version], pending: Mapping[str, Mapping[str, float]]) -> None:
+def store(versions: Mapping[str, StoredVersion], pending: Mapping[str, Mapping[str, float]]) -> None:
     for done, (name, metrics) in enumerate(pending.items()):
+        version = versions[name]
         try:
-            versions[name]._way.call("set_held_out", version_id=versions[name].facts["version_id"], metrics=metrics)
+            version.coordinator.call("set_held_out", version_id=version.facts["version_id"], metrics=metrics)
         except FederatedError as error:
             if not done:
                 raise

@@ -1,37 +1,28 @@
-"""A coordinator, for those who start sessions on it."""
+"""The public `connect()` and `Server`. The package itself uses `Coordinator` and `Creator`."""
 
 from __future__ import annotations
 
-import re
-import tempfile
-import unicodedata
 import warnings
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, SupportsIndex
 
-from safetensors import safe_open
-
-from .._island.models import Model, adapt
-from .._use.origins import add_metadata, origin_of
 from .._util.tables import Table
 from .._util.text import say
-from .._util.values import checked_config, plain, whole
+from .._util.values import plain
 from ..errors import FederatedError
 from .base_transfer.upload import NO_BASE, Upload, upload_by_default
-from .connections.coordinator import Coordinator, Database, check_tls
+from .connections.coordinator import Database, open_database
 from .connections.web import Web, token_of
 from .creation import WorkloadDraft, define_workload, draft_workload, publish_workload, untrained_workload
-from .display import Judgement
+from .creator import Creator, Judging
+from .display import NOT_METRICS, Judgement
 from .invitations import create_invitation, invitation_notice
-from .judge import Judge
 from .option_change import OptionChange
 from .run import Run
-from .versions import Version, find_version
-
-# Linux allows 128 KiB for an argument.
-LONGEST = 120_000
+from .stored_versions import named_version, trace_export
+from .versions import Version
 
 
 def connect(
@@ -58,13 +49,10 @@ def connect(
         ca_file: A CA bundle, for a private CA or a proxy that intercepts TLS.
         insecure: Do not verify the identity of a remote coordinator.
     """
-    if url is not None:
-        return Server(way=Web(url, token_of(token, token_file), None if insecure else ca_file, env, insecure=insecure))
-    if not insecure:
-        return Server(dsn, env=env)
-    database = Database(dsn, env)
-    database.options.append("--insecure")
-    return Server(dsn, way=database)
+    if url is None:
+        return Server(Creator(open_database(dsn, env, insecure)))
+    web = Web(url, token_of(token, token_file), None if insecure else ca_file, env, insecure=insecure)
+    return Server(Creator(web))
 
 
 class Server:
@@ -74,22 +62,10 @@ class Server:
         dsn: The PostgreSQL connection string. Empty over HTTPS.
     """
 
-    def __init__(
-        self, dsn: str = "", *, env: Mapping[str, object] | None = None, way: Coordinator | None = None
-    ) -> None:
-        if way is None:
-            check_tls(dsn)
-        self._way = way or Database(dsn, env)
-        self.dsn = dsn
-        self._env = self._way.env
-        self._models: dict[str, Model] = {}
-        self._cluster: object = None
-
-    @property
-    def _database(self) -> Database:
-        if not isinstance(self._way, Database):
-            raise FederatedError("SQL queries are not available over HTTPS; call connect() with dsn instead of url")
-        return self._way
+    def __init__(self, inner: Creator) -> None:
+        self._inner = inner
+        self._coordinator = inner.coordinator
+        self.dsn = inner.coordinator.dsn if isinstance(inner.coordinator, Database) else ""
 
     def query(self, sql: str, *parameters: object) -> list[dict[str, Any]]:
         """Run an SQL statement and return its rows as a list of dicts. Not available over HTTPS.
@@ -101,27 +77,9 @@ class Server:
         Raises:
             FederatedError: The statement failed.
         """
-        return self._database.query(sql, *parameters)
-
-    def _call(self, function: str, *parameters: object) -> Any:
-        """The value of one of the extension's functions."""
-        places = ", ".join(["%s"] * len(parameters))
-        return self.query(f"SELECT {function}({places}) AS value", *parameters)[0]["value"]
-
-    def _fed(self, *arguments: str) -> str:
-        return self._way.fed(*arguments)
-
-    def _workload(self, name: str) -> int:
-        """Its id, by its name, however its accents are written, or by the id itself."""
-        forms = dict.fromkeys((name, *(unicodedata.normalize(form, name) for form in ("NFC", "NFD"))))
-        found = [row for form in forms for row in self._way.rows("workloads", name=form)]
-        if not found and re.fullmatch("[1-9][0-9]{0,17}", name):
-            found = self._way.rows("workloads", id=name)
-        if not found:
-            raise FederatedError(
-                f'there is no workload "{name}"; create it with fed workload create or Server.publish()'
-            )
-        return int(found[0]["id"])
+        if not isinstance(self._coordinator, Database):
+            raise FederatedError("SQL queries are not available over HTTPS; call connect() with dsn instead of url")
+        return self._coordinator.query(sql, *parameters)
 
     def islands(self, workload: str) -> Table:
         """List the Islands that can train a workload, and the reason why each of the others cannot.
@@ -129,7 +87,7 @@ class Server:
         Args:
             workload: The name of the workload.
         """
-        found = self._way.ask("eligible_islands", workload_id=self._workload(workload))
+        found = self._coordinator.ask("eligible_islands", workload_id=self._coordinator.workload_id(workload))
         rows = [{"host_id": row["host_id"], "ready": row["eligible"], "why_not": row["reason"]} for row in found]
         return Table(sorted(rows, key=lambda row: (not row["ready"], row["host_id"])))
 
@@ -139,7 +97,7 @@ class Server:
         Args:
             workload: The name of the workload.
         """
-        found = self._way.ask("site_data", workload_id=self._workload(workload))
+        found = self._coordinator.ask("site_data", workload_id=self._coordinator.workload_id(workload))
         # These keys serve only the coordinator's planning.
         hidden = ("terms", "samples")
         return Table(
@@ -156,21 +114,7 @@ class Server:
             workload: The name of the workload.
             model: A PyTorch module, PEFT model, Hugging Face Trainer or dict of numpy arrays.
         """
-        return self._publish(workload, model, {})
-
-    def _publish(self, workload: str, model: Any, metadata: Mapping[str, str]) -> Version:
-        if not isinstance(workload, str):
-            raise FederatedError(f"the workload argument must be a name (a string), but got {workload!r:.80}")
-        adapted = adapt(model)
-        self._models[workload] = adapted
-        with tempfile.TemporaryDirectory() as folder:
-            path = Path(folder, "model.safetensors")
-            trained = adapted.save(path)
-            if metadata:
-                add_metadata(path, metadata)
-            options = [] if trained is None else ["--trainable", expression(trained, path)]
-            self._fed("model", "import", workload, str(path), "--create", *options)
-        return self.version(workload)
+        return Version(self, self._inner.publish(workload, model))
 
     def create(
         self,
@@ -220,7 +164,7 @@ class Server:
         from ..recipes import public, recipe_class
 
         # Refuse the name before the sample is read.
-        untrained_workload(self._way, workload)
+        untrained_workload(self._coordinator, workload)
         files: dict[str, Any] = {"like": like, "ignore": ignore, "public_examples": public_examples, "answers": answers}
         # A custom recipe can have options with the names of these arguments.
         for name in files.keys() & (recipe_class(recipe).options if recipe else ()):
@@ -230,12 +174,13 @@ class Server:
         draft = draft_workload(request, **files)
         if upload_base and draft.base is None:
             raise FederatedError(NO_BASE)
-        new = define_workload(self._way, workload, draft, partial(public.read_unattended, answers=answers or {}))
-        version = publish_workload(self._way, new, self._publish)
+        review = partial(public.read_unattended, answers=answers or {})
+        new = define_workload(self._coordinator, workload, draft, review)
+        version = Version(self, publish_workload(self._inner, new))
         if upload_base:
             self.upload_base(workload)
         elif upload_base is None and draft.base is not None:
-            upload_by_default(self._way, self._workload(workload))
+            upload_by_default(self._coordinator, self._coordinator.workload_id(workload))
         return version
 
     def set_options(self, workload: str, **options: Any) -> list[str]:
@@ -247,7 +192,7 @@ class Server:
             workload: The name of the workload.
             **options: `max_length`, and for a declared task `system` and `schema`. An empty system message removes it.
         """
-        return OptionChange(self._way, self._workload(workload), plain(options)).apply()
+        return OptionChange(self._coordinator, self._coordinator.workload_id(workload), plain(options)).apply()
 
     def upload_base(self, workload: str, *, may_redistribute: bool = False) -> None:
         """Store a workload's base model on the coordinator, so that its sites need no other source.
@@ -258,7 +203,7 @@ class Server:
             workload: The name of the workload.
             may_redistribute: Confirm that you may pass a gated model on to the sites.
         """
-        upload = Upload(self._way, self._workload(workload))
+        upload = Upload(self._coordinator, self._coordinator.workload_id(workload))
         if upload.is_stored:
             return
         say(*upload.screen())
@@ -290,11 +235,11 @@ class Server:
             island: The name that the site's Island will have.
             ca: The certificate of the coordinator's CA in PEM format, if that is a private CA.
         """
-        number = self._workload(workload)
+        number = self._coordinator.workload_id(workload)
         # A program that turns warnings into errors gets this one while no code exists.
-        if notice := invitation_notice(self._way, number, island):
+        if notice := invitation_notice(self._coordinator, number, island):
             warnings.warn(notice, stacklevel=2)
-        invitation = create_invitation(self._way, number, island, ca)
+        invitation = create_invitation(self._coordinator, number, island, ca)
         invitation.pop("max_islands", None)
         return invitation
 
@@ -305,7 +250,7 @@ class Server:
             workload: The name of the workload.
             island: The name of the Island that was invited.
         """
-        self._way.call("revoke_invitation", workload_id=self._workload(workload), host_id=island)
+        self._coordinator.call("revoke_invitation", workload_id=self._coordinator.workload_id(workload), host_id=island)
 
     def remove_site(self, workload: str, island: str, *, reason: str | None = None) -> list[str]:
         """Remove a site from a workload, and return the running sessions that it has left.
@@ -317,7 +262,9 @@ class Server:
             island: The name of the site's Island.
             reason: Why the site is removed.
         """
-        removal = self._way.call("remove_site", workload_id=self._workload(workload), host_id=island, reason=reason)
+        removal = self._coordinator.call(
+            "remove_site", workload_id=self._coordinator.workload_id(workload), host_id=island, reason=reason
+        )
         return list(removal["left_sessions"] or ())
 
     def readmit_site(self, workload: str, island: str) -> None:
@@ -327,7 +274,7 @@ class Server:
             workload: The name of the workload.
             island: The name of the site's Island.
         """
-        self._way.call("readmit_site", workload_id=self._workload(workload), host_id=island)
+        self._coordinator.call("readmit_site", workload_id=self._coordinator.workload_id(workload), host_id=island)
 
     def share(self, workload: str, creator: str | None = None, *, all_creators: bool = False) -> None:
         """Allow another creator to start sessions and validations on your workload, and so to see the sites' results.
@@ -338,7 +285,7 @@ class Server:
             all_creators: Allow all creators, instead of one.
         """
         arguments = {"creator": creator, "all_creators": all_creators}
-        self._way.call("share_workload", workload_id=self._workload(workload), **arguments)
+        self._coordinator.call("share_workload", workload_id=self._coordinator.workload_id(workload), **arguments)
 
     def unshare(self, workload: str, creator: str | None = None, *, all_creators: bool = False) -> None:
         """Undo `share()`, and pause the sessions of the creators who lose the right.
@@ -349,7 +296,7 @@ class Server:
             all_creators: Undo `share(all_creators=True)`.
         """
         arguments = {"creator": creator, "all_creators": all_creators}
-        self._way.call("unshare_workload", workload_id=self._workload(workload), **arguments)
+        self._coordinator.call("unshare_workload", workload_id=self._coordinator.workload_id(workload), **arguments)
 
     def show(self, workload: str) -> dict[str, Any]:
         """Return the facts that `fed workload show` prints: the recipe, protections, sites and who may train.
@@ -357,7 +304,7 @@ class Server:
         Args:
             workload: The name of the workload.
         """
-        return dict(self._way.ask("workload", workload_id=self._workload(workload)))
+        return dict(self._coordinator.ask("workload", workload_id=self._coordinator.workload_id(workload)))
 
     def version(self, workload: str, number: SupportsIndex | None = None) -> Version:
         """Return a model version of a workload.
@@ -366,7 +313,7 @@ class Server:
             workload: The name of the workload.
             number: The version number. Defaults to the current version.
         """
-        return find_version(self, self._workload(workload), number)
+        return Version(self, named_version(self._coordinator, workload, number))
 
     def version_of(self, path: str | Path) -> Version:
         """Return the model version from which a file or folder was exported.
@@ -374,17 +321,7 @@ class Server:
         Args:
             path: A file or folder that `Version.save()` or `fed model export` wrote, in any export format.
         """
-        origin = origin_of(Path(path))
-        if not origin:
-            raise FederatedError(f'"{path}" does not record which model version it was exported from')
-        found = [Version(self, facts) for facts in self._way.rows("versions", digest=origin["digest"])]
-        if not found:
-            raise FederatedError(
-                f'"{path}" was exported from version {origin["version"]} of workload "{origin["workload"]}", but its'
-                f" digest does not match any version that you can access (digest {origin['digest']})"
-            )
-        # The same weights may have been imported twice.
-        return max(found, key=lambda one: (one.workload == origin["workload"], str(one.number) == origin["version"]))
+        return Version(self, trace_export(self._coordinator, path))
 
     def start(
         self,
@@ -411,34 +348,7 @@ class Server:
             patience: Early stopping: end the session after this many rounds without improvement.
             **config: Keys of the session's config, such as `learning_rate=0.1`.
         """
-        rounds = whole(rounds, "rounds")
-        patience = None if patience is None else whole(patience, "patience")
-        judge = self._judge(workload, held_out, model, patience)
-        if judge is not None:
-            config.setdefault("keep_versions", "all")
-        elif patience is not None:
-            config["patience"] = patience
-        session = self._way.call(
-            "start_session",
-            name=name or workload,
-            base_workload_id=self._workload(workload),
-            total_rounds=rounds,
-            config=checked_config(config),
-        )
-        return Run(self, str(session), judge)
-
-    def _judge(
-        self, workload: str, held_out: Callable[[Any], Any] | None, model: Any, patience: SupportsIndex | None
-    ) -> Judge | None:
-        if held_out is None:
-            return None
-        judged = self._models.get(workload) if model is None else adapt(model)
-        if judged is None:
-            raise FederatedError(
-                "held_out needs a model to load the weights into:"
-                " pass model=, or call publish() on this connection first"
-            )
-        return Judge(held_out, judged.for_site(None), None if patience is None else whole(patience, "patience"))
+        return Run(self, self._inner.start(workload, rounds, config, Judging(held_out, model, patience), name))
 
     def run(
         self,
@@ -456,23 +366,15 @@ class Server:
             model: The model that is copied for `held_out`, as in `start()`.
             patience: Early stopping on the metric of `held_out`, as in `start()`.
         """
-        found = Run(self, str(session))
-        if held_out is not None:
-            found._judge = self._judge(found.document["workload"], held_out, model, patience)
-            assert found._judge is not None
-            rows = self._way.rows("versions", workload_id=found.document["workload_id"])
-            own = {row["version_id"] for row in found.rounds}
-            rows = sorted((row for row in rows if row["version_id"] in own), key=lambda row: row["version"])
-            found._judge.remember([Version(self, row) for row in rows])
-        return found
+        return Run(self, self._inner.session(session, Judging(held_out, model, patience)))
 
     def runs(self) -> Table:
         """List all sessions that you may see, newest first."""
-        found = self._way.rows("session_list" if isinstance(self._way, Database) else "sessions")
+        found = self._inner.sessions()
         for row in found:
             if row.get("judgement"):
                 row["judgement"] = Judgement(row["judgement"])
-        return Table(sorted(found, key=lambda row: str(row["created_at"]), reverse=True))
+        return Table(found)
 
     def compare(self, *runs: Run) -> Table:
         """Return the evaluation metrics of several sessions side by side, with a row for each round.
@@ -483,23 +385,9 @@ class Server:
         rows: dict[int, dict[str, Any]] = {}
         for number, run in enumerate(runs, 1):
             label = run.name if len({other.name for other in runs}) == len(runs) else f"{run.name} {number}"
-            for row in run.rounds:
+            rounds = run.rounds
+            metrics = [key for key in rounds.columns if key not in NOT_METRICS and not key.startswith("train_")]
+            for row in rounds:
                 line = rows.setdefault(row["round"], {"round": row["round"]})
-                line.update({f"{label} {key}": row[key] for key in run._measured if key in row})
+                line.update({f"{label} {key}": row[key] for key in metrics if key in row})
         return Table([rows[number] for number in sorted(rows)])
-
-
-def expression(trained: list[str], path: Path) -> str:
-    """Matches these tensors of a file and no others. Names of thousands are too long for a command line."""
-    exact = f"^({'|'.join(map(re.escape, trained))})$"
-    if len(exact) < LONGEST:
-        return exact
-    with safe_open(path, "np") as file:
-        others = {form(name) for name in set(file.keys()) - set(trained)}
-    parts = dict.fromkeys(re.escape(name) if form(name) in others else form(name) for name in trained)
-    return f"^({'|'.join(parts)})$"
-
-
-def form(name: str) -> str:
-    """Of all layers and experts that differ in their numbers alone."""
-    return re.sub(r"\d+", "[0-9]+", re.escape(name))

@@ -8,8 +8,8 @@ from typing import Any
 
 from ..errors import FederatedError
 from .connections.coordinator import OVER, Coordinator
-from .run import LOOK_SECONDS, Run
-from .versions import Version
+from .session import LOOK_SECONDS, Session
+from .stored_versions import StoredVersion
 
 
 def wait_for(coordinator: Coordinator, session: str) -> dict[str, Any]:
@@ -21,19 +21,19 @@ def wait_for(coordinator: Coordinator, session: str) -> dict[str, Any]:
     return dict(document)
 
 
-def incomplete(step: str, run: Run) -> FederatedError:
-    reasons = run.document["reason_details"]
+def incomplete(step: str, session: Session) -> FederatedError:
+    reasons = session.document["reason_details"]
     # Every part says that it is not current, which is no cause of a failure.
     texts = [one["text"] for one in reasons if one["text"] and one["code"] not in ("fold", "validation")]
-    causes = run.notices or texts or ["a site missed a round"]
+    causes = session.notices or texts or ["a site missed a round"]
     return FederatedError(f"{step} is incomplete: {'; '.join(causes)}. Once that is fixed, run the same command again")
 
 
 class Validation:
     """Validates one version. `config` overrides the keys that the coordinator would repeat or choose."""
 
-    def __init__(self, version: Version, config: Mapping[str, Any], again: bool) -> None:
-        self.version, self.coordinator = version, version._way
+    def __init__(self, version: StoredVersion, config: Mapping[str, Any], again: bool) -> None:
+        self.version, self.coordinator = version, version.coordinator
         self.request = {"version_id": version.facts["version_id"], "config": dict(config), "again": again}
         self.plan: dict[str, Any] = {}
 
@@ -82,7 +82,7 @@ class Validation:
                 break
         if estimate := self.estimate():
             return estimate
-        raise incomplete(step["name"], Run(self.version.server, step["session_id"]))
+        raise incomplete(step["name"], Session(self.version.coordinator, step["session_id"]))
 
     def is_whole(self, session: str) -> bool:
         runs = self.coordinator.ask("validations", workload_id=self.version.facts["workload_id"])

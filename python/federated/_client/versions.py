@@ -1,38 +1,11 @@
-"""One set of weights on a coordinator."""
+"""The public class `Version`. The package itself uses `StoredVersion`."""
 
 from __future__ import annotations
 
-import math
-import shutil
-import tempfile
-from collections.abc import Mapping
-from contextlib import nullcontext, suppress
-from importlib.util import find_spec
 from pathlib import Path
-from typing import Any, SupportsIndex
+from typing import Any
 
-from .._bases import Base, base_of, load_tokenizer, terms
-from .._bases.files import with_other_files
-from .._island.models import adapt
-from .._use.exports.cards import card_of, libraries
-from .._use.exports.correction import NO_ADAPTER, is_corrected
-from .._use.exports.formats import FORMS, open_model, template_of, unpack
-from .._use.origins import FACTS, refuse_strangers, replace_export, write_origin
-from .._use.predictors.loading import table_predictor
-from .._use.predictors.text import NgramPredictor
-from .._use.training_file import RECIPE, write_training
-from .._use.unmerged import can_stay_unmerged, open_unmerged, write_unmerged
-from .._util.text import pip_command, warn
-from .._util.values import whole
-from .._workload.training import TrainingSpec, descriptor_of
-from ..errors import FederatedError
-from .base_transfer.download import download_base, is_missing
-from .connections.coordinator import Coordinator
-
-# This key marks held-out metrics as the scores of a test file, which nothing replaces unasked.
-TEST_ROWS = "creator_test_rows"
-# Of files that somebody may expect.
-FILES = (".bin", ".ckpt", ".h5", ".npy", ".npz", ".onnx", ".pkl", ".pt", ".pth", ".safetensor", ".zip")
+from .stored_versions import StoredVersion
 
 
 class Version:
@@ -45,42 +18,31 @@ class Version:
         server: The `Server` that stores the version.
     """
 
-    def __init__(self, server: Any, facts: dict[str, Any]) -> None:
-        # The class Server knows this one, so its type is not named here.
+    def __init__(self, server: Any, inner: StoredVersion) -> None:
+        # The module of Server imports this one, so its type cannot be named here.
         self.server = server
-        self._way: Coordinator = server._way
-        self.facts = facts
-        self.workload: str = facts["workload"]
-        self.number: int = facts["version"]
+        self._inner = inner
+        self.facts = inner.facts
+        self.workload = inner.workload
+        self.number = inner.number
 
     def __repr__(self) -> str:
-        return f'<version {self.number} of workload "{self.workload}">'
+        return repr(self._inner)
 
     @property
     def card(self) -> str:
         """The model card, in Markdown."""
-        return str(self._way.ask("model_card", version_id=self.facts["version_id"]))
+        return self._inner.card
 
     @property
     def provenance(self) -> dict[str, Any]:
         """The facts behind the model card: lineage, sites, rounds, metrics and privacy."""
-        found: dict[str, Any] = self._way.ask("statement", version_id=self.facts["version_id"])
-        return found
+        return self._inner.provenance
 
     @property
     def training(self) -> dict[str, Any]:
         """The recipe, base model and options of this version. Empty if the workload uses no recipe."""
-        return training_at(self._way.rows("workloads", id=self.facts["workload_id"])[0], self.number)
-
-    def _export(self, path: Path) -> None:
-        if self.facts.get("status") == "retired":
-            rows = self._way.rows("versions", workload_id=self.facts["workload_id"], status="ready")
-            kept = ", ".join(map(str, sorted(row["version"] for row in rows)[-10:]))
-            raise FederatedError(
-                f'version {self.number} of workload "{self.workload}" is retired: its weights were deleted because of'
-                f" the session's keep_versions setting. The newest versions that still have weights are {kept}"
-            )
-        self._way.fed("model", "export", self.workload, str(path), "--version", str(self.number))
+        return self._inner.training
 
     def load[M](self, model: M) -> M:
         """Load the weights into a model in place, and return the model.
@@ -88,23 +50,7 @@ class Version:
         Args:
             model: A model with the same architecture as the one that was trained.
         """
-        with tempfile.TemporaryDirectory() as folder:
-            path = Path(folder, "model.safetensors")
-            self._export(path)
-            adapt(model).restore(path)
-        return model
-
-    def _predictor(self) -> Any:
-        """Return the predictor of a version that has no base."""
-        with tempfile.TemporaryDirectory() as folder:
-            self._export(path := Path(folder, "model.safetensors"))
-            if descriptor_of(self.training).uses_ngrams:
-                return NgramPredictor(self.training, path)
-            predictor = table_predictor(self.training)
-            predictor.restore(path)
-        # An imported file is exported unchanged, so its metadata may describe another version.
-        predictor.origin = {name: str(self.facts[name]) for name in FACTS}
-        return predictor
+        return self._inner.load(model)
 
     def save(self, path: str | Path, format: str | None = None, base: str | None = None) -> Path:
         """Download the version to a file or folder, and return the path.
@@ -117,85 +63,7 @@ class Version:
             base: The base model, as a folder or as NAME[@REVISION] on the Hugging Face Hub. Defaults to the one that
                 the workload names.
         """
-        path = Path(path)
-        if format is not None:
-            return self._save_as(format, path, base)
-        if path.suffix in FILES:
-            raise FederatedError(
-                f'save() cannot write a "{path.suffix}" file; pass a folder or a file named NAME.safetensors'
-            )
-        if path.suffix == ".safetensors":
-            self._export(path)
-            return path
-        return self._save_folder(path, is_for_user=True)
-
-    def _save_folder(self, path: Path, is_for_user: bool = False) -> Path:
-        path.mkdir(parents=True, exist_ok=True)
-        self._export(file := path / "model.safetensors")
-        if is_for_user and is_corrected(file):
-            file.unlink()
-            raise FederatedError(NO_ADAPTER)
-        unpack(path, self.training)
-        write_training(path, self.training)
-        self._write_card(path)
-        return path
-
-    def _write_card(self, folder: Path, base: Base | None = None) -> None:
-        statement = self.provenance
-        known = statement.get("base") or {}
-        if base is not None:
-            known = {**(known if known.get("name") == base.name else {"name": base.name}), **terms(base.folder)}
-        elif not known and (own := base_of(None, None, folder / "adapter_config.json")):
-            known = {"name": own.name, "revision": own.revision}
-        statement["base"] = known
-        if self.server._cluster is not None and self.facts["session_id"]:
-            # A simulation, whose Islands are here.
-            statement["libraries"] = libraries()
-        (folder / "README.md").write_text(card_of(folder, self.card, statement))
-
-    def _base(self, given: str | None, source: Path) -> Base:
-        """Return the base that was tuned. `source` is a folder that _save_folder() has written."""
-        if not any((source / name).exists() for name in ("adapter_config.json", "config.json", RECIPE)):
-            raise FederatedError(
-                f'workload "{self.workload}" is not a transformers or PEFT model; save it without an export format'
-            )
-        training = self.training
-        if given is None and is_missing(base := training.get("base") or {}):
-            download_base(lambda: nullcontext(self._way), self.workload, base, self.number)
-        found = base_of(given, training, source / "adapter_config.json")
-        if found is None:
-            raise FederatedError(
-                f'workload "{self.workload}" does not specify its base model; pass base= in Python, or --base to fed'
-            )
-        return found
-
-    def _save_as(self, form: str, path: Path, base: str | None) -> Path:
-        if form not in FORMS:
-            raise FederatedError(f"the export format must be one of {', '.join(FORMS)}, but is {form!r:.80}")
-        if path.suffix in (*FILES, ".safetensors"):
-            raise FederatedError(f'the export format "{form}" writes a folder, but "{path}" is a file name')
-        refuse_strangers(path)
-        if (spec := TrainingSpec.parse(self.training)).descriptor.has_no_base:
-            if form != "merged" or base is not None:
-                raise FederatedError(
-                    f'workload "{self.workload}" is a {spec.recipe} model, which has no base model;'
-                    ' export it in the format "merged"'
-                )
-            return self.save(path)
-        with tempfile.TemporaryDirectory() as folder:
-            source = self._save_folder(Path(folder))
-            tuned = self._base(base, source)
-            path.mkdir(parents=True, exist_ok=True)
-            with tempfile.TemporaryDirectory(dir=path) as new:
-                FORMS[form](source, Path(new), tuned)
-                write_training(Path(new), self.training)
-                write_origin(Path(new), {name: str(self.facts[name]) for name in FACTS})
-                self._write_card(Path(new), tuned)
-                # safetensors ignores the umask, so a server of another user could not read the weights.
-                for weights in Path(new).glob("*.safetensors"):
-                    shutil.copymode(Path(new, "adapter_config.json" if form == "peft" else "config.json"), weights)
-                replace_export(path, Path(new))
-        return path
+        return self._inner.save(path, format, base)
 
     def open(self, base: str | None = None, trained: bool = True) -> tuple[Any, Any]:
         """Load the version with transformers, and return the model and its tokenizer.
@@ -205,69 +73,8 @@ class Version:
                 the workload names.
             trained: Pass False to load the base model instead, for comparison.
         """
-        with tempfile.TemporaryDirectory() as folder:
-            source = self._save_folder(Path(folder))
-            return open_model(source, self._base(base, source), trained)
-
-    def _open_as_trained(self, base: str | None, trained: bool = True) -> tuple[Any, Any]:
-        """Do as `open()`, but keep the base in 4 bits if the sites train it so and this machine can."""
-        if not can_stay_unmerged(self.training):
-            return self.open(base, trained)
-        if find_spec("bitsandbytes") is None:
-            warn(f"the model is not loaded in 4 bits, so it takes more memory. Run: {pip_command('bitsandbytes')}")
-            return self.open(base, trained)
-        with tempfile.TemporaryDirectory() as folder:
-            tuned = self._base(base, self._save_folder(Path(folder)))
-            self._export(file := Path(folder, "version.safetensors"))
-            write_unmerged(file, unmerged := Path(folder, "unmerged"), self.training)
-            net, tokenizer = open_unmerged(unmerged, tuned.folder)
-        if not tuned.has_head:
-            tokenizer.chat_template = template_of(tuned, load_tokenizer(tuned.folder))
-        if not trained:
-            net.disable_adapter_layers()
-        return net, tokenizer
-
-    def _note_held_out(self, metrics: Mapping[str, float]) -> None:
-        """Keeps measures on the server, for whoever looks at the session later."""
-        finite = {name: value for name, value in metrics.items() if math.isfinite(value)}
-        # The coordinator refuses this for another user's version.
-        with suppress(FederatedError):
-            if finite and TEST_ROWS not in (self.facts.get("held_out") or {}):
-                self._way.call("set_held_out", version_id=self.facts["version_id"], metrics=finite)
+        return self._inner.open(base, trained)
 
     def publish(self) -> Version:
         """Make this the workload's current version, from which the next session starts, and return it."""
-        now = find_version(self.server, self.facts["workload_id"], self.number)
-        if now.facts["current"]:
-            return now
-        # An import of a fold's weights would hide from the coordinator what they are.
-        if now.facts["published_at"] is not None or now.facts.get("kind") == "fold":
-            self._way.call("rollback", workload_id=self.facts["workload_id"], version=self.number)
-        else:
-            with tempfile.TemporaryDirectory() as folder:
-                path = Path(folder, "model.safetensors")
-                self._export(path)
-                self._way.fed("model", "import", self.workload, str(path))
-        return find_version(self.server, self.facts["workload_id"])
-
-
-def training_at(workload: Mapping[str, Any], version: int) -> dict[str, Any]:
-    """The definition by which a version is read. Later labels or ranges would change what its outputs mean."""
-    earlier = [one["training"] for one in workload.get("earlier_trainings", ()) if one["last_version"] >= version]
-    current = workload.get("training") or {}
-    return with_other_files(earlier[0], current) if earlier else current
-
-
-def find_version(server: Any, workload_id: int, number: SupportsIndex | None = None) -> Version:
-    """One version of a workload; without a number the current one."""
-    wanted: dict[str, object] = {"current": True} if number is None else {"version": whole(number, "number")}
-    found = server._way.rows("versions", workload_id=workload_id, **wanted)
-    if not found:
-        name = server._way.rows("workloads", id=workload_id)[0]["name"]
-        if number is None:
-            raise FederatedError(
-                f'workload "{name}" has no current version that you may read. A site may read it once its partners'
-                " have agreed and it has taken part in a session; see fed status"
-            )
-        raise FederatedError(f'workload "{name}" has no version {number}')
-    return Version(server, found[0])
+        return Version(self.server, self._inner.publish())

@@ -11,7 +11,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from .._client.versions import Version, find_version
+from .._client.stored_versions import StoredVersion, find_version, named_version
 from .._site.model.install import installed
 from .._site.model.loading import is_weights_file, load_folder, local_model, name_clash, prompt_reader, saved_model
 from .._site.model.lookup import models_to_compare, site_of
@@ -25,7 +25,7 @@ from .._use.training_file import training_of
 from .._util.text import one_line, print_wrapped, warn
 from .._workload.training import TrainingSpec
 from ..errors import FederatedError, with_exit_code
-from .connection import CONNECTION, connection_options, server_of, settings_of
+from .connection import CONNECTION, connection_options, coordinator_of, settings_of
 from .options import given_options, warn_ignored
 
 
@@ -37,7 +37,7 @@ class Models:
     # The definition of the asked model's workload.
     training: dict[str, Any]
     folder: Path | None = None
-    versions: dict[str, Version] = field(default_factory=dict)
+    versions: dict[str, StoredVersion] = field(default_factory=dict)
 
     @cached_property
     def spec(self) -> TrainingSpec:
@@ -69,16 +69,16 @@ class Models:
             raise FederatedError(f'"{self.args.workload}" has no base model, so --compare needs a version number')
         if self.folder is not None:
             return {self.folder.resolve().name: load_folder(self.folder)}
-        return {name: version._predictor() for name, version in self.versions.items()}
+        return {name: version.predictor() for name, version in self.versions.items()}
 
     def networks(self) -> Iterator[tuple[str, dict[str, Any], tuple[Any, Any]]]:
         """Open each model with its tokenizer. An earlier version may have been trained with another definition."""
         compare, base = self.args.compare, self.args.base
         if self.folder is None:
             for name, version in self.versions.items():
-                yield name, version.training, version._open_as_trained(base)
+                yield name, version.training, version.open_as_trained(base)
             if compare == BASE:
-                yield BASE, self.training, next(iter(self.versions.values()))._open_as_trained(base, trained=False)
+                yield BASE, self.training, next(iter(self.versions.values())).open_as_trained(base, trained=False)
         elif compare and (site := site_of(self.folder)):
             for name, opened in models_to_compare(site, self.folder):
                 yield name, self.training, opened
@@ -143,7 +143,7 @@ def needs_login(args: argparse.Namespace) -> bool:
         # Without a login, libpq would connect to any database on this machine.
         if settings_of(connection_options(args))["source"] == "libpq's defaults":
             return False
-        current = server_of(args).version(args.workload)
+        current = named_version(coordinator_of(args), args.workload)
     except FederatedError as error:
         warn(f"could not get the model with your login: {error}")
         return False
@@ -167,9 +167,9 @@ def check_folder(args: argparse.Namespace, folder: Path) -> None:
     warn_ignored(args, f"on the model in {folder}", "--base", *CONNECTION)
 
 
-def version_of(args: argparse.Namespace) -> Version:
+def version_of(args: argparse.Namespace) -> StoredVersion:
     try:
-        server = server_of(args)
+        coordinator = coordinator_of(args)
     except FederatedError as error:
         if args.dsn or args.url or args.record:
             raise
@@ -177,14 +177,14 @@ def version_of(args: argparse.Namespace) -> Version:
         if joined := sorted({site.settings.workload for site in readable_sites()}):
             message = f'there is no model "{args.workload}" here; this machine has joined {", ".join(joined)}'
         raise with_exit_code(message, error.exit_code) from None
-    return server.version(args.workload, args.version)
+    return named_version(coordinator, args.workload, args.version)
 
 
-def compared_version(args: argparse.Namespace, asked: Version) -> Version | None:
+def compared_version(args: argparse.Namespace, asked: StoredVersion) -> StoredVersion | None:
     if args.compare in (None, BASE):
         return None
     if not args.compare.isdecimal():
         raise FederatedError(f'--compare is "{args.compare}", but must be a version number or "{BASE}"')
     if int(args.compare) == asked.number:
         warn(f"--compare {args.compare} names the version that is asked, so nothing is compared")
-    return find_version(asked.server, asked.facts["workload_id"], int(args.compare))
+    return find_version(asked.coordinator, asked.facts["workload_id"], int(args.compare))

@@ -11,15 +11,15 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from .._client.connections.coordinator import Coordinator, Database
 from .._client.connections.web import Web, token_of
 from .._util import program
 from .._util.text import one_line, print_wrapped, prompt, short_list
 from ..errors import NO_CONNECTION, FederatedError, with_exit_code
 from .options import Parser, given_options
 
-# These import numpy and the recipes, which many commands do without.
+# This imports numpy, which many commands do without.
 if TYPE_CHECKING:
-    from .._client.server import Server
     from .._read import Question
 
 CONNECTION = ("--dsn", "--url", "--token-file", "--ca-file", "--insecure")
@@ -67,24 +67,22 @@ def settings_of(options: list[str]) -> dict[str, Any]:
     return dict(json.loads(process.stdout))
 
 
-def server_of(args: argparse.Namespace) -> Server:
-    """Return the client of the coordinator that the connection options select."""
-    from .._client.connections.coordinator import Database
-    from .._client.server import Server
-
+def coordinator_of(args: argparse.Namespace) -> Coordinator:
+    """Connect to the coordinator that the connection options select."""
     settings = settings_of(connection_options(args))
     if settings["url"] is not None:
         token, insecure = token_of(None, settings["token_file"]), settings["insecure"]
-        return Server(way=Web(settings["url"], token, None if insecure else settings["ca_file"], insecure=insecure))
+        return Web(settings["url"], token, None if insecure else settings["ca_file"], insecure=insecure)
     try:
-        server = Server(dsn := settings["dsn"] or "", way=Database(dsn))
+        database = Database(settings["dsn"] or "")
     except FederatedError as error:
         if settings["source"] != "fed serve" or error.exit_code != NO_CONNECTION:
             raise
         problem = str(error).splitlines()[0]
         raise with_exit_code(f"{problem}\nCheck that fed serve is running", NO_CONNECTION) from None
-    server._way.options += ["--insecure"] * settings["insecure"]
-    return server
+    if settings["insecure"]:
+        database.options.append("--insecure")
+    return database
 
 
 def print_json(**document: Any) -> None:

@@ -11,8 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from .._bases.loading import DEVICES, choose_device, device
-from .._client.server import Server
-from .._client.versions import Version
+from .._client.stored_versions import StoredVersion, named_version
 from .._site.model.install import export_tuned, site_answers
 from .._site.model.loading import load_folder, local_model, name_clash
 from .._site.model.lookup import tuned_model
@@ -29,7 +28,7 @@ from .._workload.training import TrainingSpec, descriptor_of
 from ..errors import FederatedError
 from ..recipes import TABULAR
 from .answer_files import STREAM
-from .connection import CONNECTION, add_answers, add_maps, answers_of, parser, print_json, server_of
+from .connection import CONNECTION, add_answers, add_maps, answers_of, coordinator_of, parser, print_json
 from .options import given_options
 
 NEXT = {
@@ -42,10 +41,10 @@ NEXT = {
 TUNED = "this model has no privacy guarantee; do not share it. For the joint model, add --version {version}"
 
 
-def joint_version(args: argparse.Namespace, stack: ExitStack) -> Version:
+def joint_version(args: argparse.Namespace, stack: ExitStack) -> StoredVersion:
     """Try the user's own connection first, because a creator may read more than an Island on the same machine."""
     try:
-        return server_of(args).version(args.workload, args.version)
+        return named_version(coordinator_of(args), args.workload, args.version)
     except FederatedError:
         joined = all_sites(args.workload)
         if not joined or given_options(args, *CONNECTION):
@@ -53,7 +52,7 @@ def joint_version(args: argparse.Namespace, stack: ExitStack) -> Version:
     site = min(joined, key=lambda site: site.status.state is State.LEFT)
     site.connection.save_ca_bundle()
     stack.enter_context(site.members.acting(coordinator := site.connection.open()))
-    return Server(way=coordinator).version(args.workload, args.version)
+    return named_version(coordinator, args.workload, args.version)
 
 
 def include_site_answers(args: argparse.Namespace, sites: Sequence[Site]) -> None:
@@ -115,7 +114,7 @@ def table_model(args: argparse.Namespace, is_remote: bool) -> TablePredictor:
         if not (spec := TrainingSpec.parse(training)).descriptor.is_tabular:
             used = f'the recipe "{spec.recipe}"' if spec.recipe else "no recipe"
             raise FederatedError(f'--as sql needs the recipe {" or ".join(TABULAR)}, but "{args.workload}" uses {used}')
-        predictor = load_folder(folder) if folder else version._predictor()
+        predictor = load_folder(folder) if folder else version.predictor()
     assert isinstance(predictor, TablePredictor)
     if not folder:
         predictor.site_answers = shared_answers(training, local_sites(args))

@@ -15,7 +15,7 @@ from .._client.invitations import create_invitation, invitation_notice
 from .._util.text import print_wrapped
 from .._workload.training import Input, descriptor_named
 from ..errors import FederatedError
-from .connection import parser, print_json, server_of, text_of
+from .connection import coordinator_of, parser, print_json, text_of
 from .options import ask_yes_or_no
 
 CA_FILE = "federated-ca.pem"
@@ -45,16 +45,16 @@ def command(arguments: list[str]) -> int:
     cli.add_argument("--yes", action="store_true", help="do not ask for confirmation")
     args = cli.parse_args(arguments)
     ca = None if args.authority is None else text_of("--authority", args.authority)
-    server = server_of(args)
-    workload_id = server._workload(args.workload)
-    training = server._way.rows("workloads", id=workload_id)[0]["training"]
-    if notice := invitation_notice(server._way, workload_id, args.island):
+    coordinator = coordinator_of(args)
+    workload_id = coordinator.workload_id(args.workload)
+    training = coordinator.rows("workloads", id=workload_id)[0]["training"]
+    if notice := invitation_notice(coordinator, workload_id, args.island):
         # The code can shut out a machine, so the inviter learns that before the code exists.
         with redirect_stdout(sys.stderr):
             print_wrapped(f"NOTICE:  {notice}")
             if sys.stdin.isatty() and not args.yes and not ask_yes_or_no("Create the code?"):
                 raise FederatedError("no code was created")
-    invitation = create_invitation(server._way, workload_id, args.island, ca, args.max_islands)
+    invitation = create_invitation(coordinator, workload_id, args.island, ca, args.max_islands)
     if args.json:
         print_json(host_id=args.island, code=invitation["code"], url=invitation["url"] or None)
         return 0

@@ -11,7 +11,7 @@ from .._site.consent.partners import Agreement, WorkloadTerms, agree
 from .._site.site import open_site
 from .._util.text import say, shell_words, short_list
 from ..errors import FederatedError
-from .connection import CONNECTION, add_server, connection_options, print_json, server_of
+from .connection import CONNECTION, add_server, connection_options, coordinator_of, print_json
 from .options import Parser, given_options
 
 FORMS = ("ISLAND [OPTION]...", "--workload NAME [OPTION]...")
@@ -58,8 +58,8 @@ def command(arguments: list[str]) -> int:
 
 def connect(args: argparse.Namespace) -> tuple[Coordinator, int]:
     if args.workload is not None:
-        server = server_of(args)
-        return server._way, server._workload(args.workload)
+        coordinator = coordinator_of(args)
+        return coordinator, coordinator.workload_id(args.workload)
     site = open_site(args.island)
     coordinator = site.connection.open()
     if (workload := site.fetch_workload(coordinator)) is None:

@@ -10,7 +10,7 @@ from .._util.text import one_line
 from .options import Parser
 
 if TYPE_CHECKING:
-    from .._client.server import Server
+    from .._client.connections.coordinator import Coordinator
 
 # federated.check_purpose() has the same limit.
 MAX_LENGTH = 300
@@ -41,11 +41,11 @@ def last_day(text: str) -> str:
     return day.isoformat()
 
 
-def apply(server: Server, workload_id: int, args: argparse.Namespace) -> list[str] | None:
+def apply(coordinator: Coordinator, workload_id: int, args: argparse.Namespace) -> list[str] | None:
     """Store the options that were given. Return the sites that must agree to them, or None without such options."""
     if args.purpose is None and args.until is None:
         return None
-    stated = server._way.call("partners", workload_id=workload_id)
+    stated = coordinator.call("partners", workload_id=workload_id)
     ends_on = None if args.until == NONE else args.until or stated["ends_on"]
     terms = {"purpose": args.purpose or stated["purpose"], "ends_on": ends_on}
-    return list(server._way.call("set_purpose", workload_id=workload_id, **terms)["needs_consent"])
+    return list(coordinator.call("set_purpose", workload_id=workload_id, **terms)["needs_consent"])

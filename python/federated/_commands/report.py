@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from .._client.stored_versions import named_version
 from .._util.text import say
 from ..errors import FederatedError
-from .connection import parser, print_json, server_of
+from .connection import coordinator_of, parser, print_json
 
 
 def command(arguments: list[str]) -> int:
@@ -17,8 +18,8 @@ def command(arguments: list[str]) -> int:
     args = cli.parse_args(arguments)
     if args.file.is_file() and args.file.stat().st_size and args.file.suffix.lower() not in (".html", ".htm"):
         raise FederatedError(f"{args.file} exists and is not an HTML file; choose a name such as report.html")
-    version = server_of(args).version(args.workload, args.version)
-    args.file.write_text(version._way.ask("report", version_id=version.facts["version_id"]), "utf-8")
+    version = named_version(coordinator_of(args), args.workload, args.version)
+    args.file.write_text(version.coordinator.ask("report", version_id=version.facts["version_id"]), "utf-8")
     if args.json:
         print_json(workload=version.workload, version=version.number, file=args.file)
     else:

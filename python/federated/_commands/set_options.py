@@ -14,7 +14,7 @@ from .._util.text import one_line, say, shell_words, short_list
 from .._workload.schema import schema_caveats, schema_changes
 from . import purpose
 from .config import pairs
-from .connection import add_server, print_json, server_of
+from .connection import add_server, coordinator_of, print_json
 from .options import Parser
 from .workload import system_as_text
 
@@ -37,15 +37,15 @@ def command(arguments: list[str]) -> int:
         cli.error("--option, --purpose or --until is required")
     options = system_as_text(pairs("--option", args.option), args.option)
     with redirect_stdout(sys.stderr if args.json else sys.stdout):
-        server = server_of(args)
-        workload_id, changed, sites = server._workload(args.name), {}, []
+        coordinator = coordinator_of(args)
+        workload_id, changed, sites = coordinator.workload_id(args.name), {}, []
         if options:
-            change = OptionChange(server._way, workload_id, options)
+            change = OptionChange(coordinator, workload_id, options)
             changed, sites = change.new_values, change.apply()
             report_change(args.name, change)
             report_sites(change.workload_name, change, sites)
-        if (asked := purpose.apply(server, workload_id, args)) is not None:
-            say(WorkloadTerms.fetch(server._way, workload_id).purpose_line())
+        if (asked := purpose.apply(coordinator, workload_id, args)) is not None:
+            say(WorkloadTerms.fetch(coordinator, workload_id).purpose_line())
             report_asked(asked)
             sites = sorted({*sites, *asked})
     if args.json:

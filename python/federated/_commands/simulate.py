@@ -19,8 +19,8 @@ from .._bases.loading import DEVICES, choose_device, device
 from .._bases.memory import free_memory
 from .._bases.shared import sharing_bases
 from .._client.creation import define_workload, publish_workload
-from .._client.run import Run
-from .._client.versions import Version
+from .._client.session import Session
+from .._client.stored_versions import StoredVersion
 from .._local.fed_simulate import checks, notation, partition, reading
 from .._local.fed_simulate.consortium import Consortium, say_round
 from .._local.fed_simulate.forks import can_fork
@@ -356,7 +356,7 @@ def draft_schema(args: argparse.Namespace, sites: partition.Sites, folder: Path)
     args.drafted_schema = offer.schema if offer and offer.fits_sample else None
 
 
-def create_workload(args: argparse.Namespace, sites: partition.Sites, consortium: Consortium) -> Version:
+def create_workload(args: argparse.Namespace, sites: partition.Sites, consortium: Consortium) -> StoredVersion:
     """Draft from --like, or else from the rows that the sites train on."""
     drafted = Drafted(args.options, [])
     if args.drafts:
@@ -368,11 +368,11 @@ def create_workload(args: argparse.Namespace, sites: partition.Sites, consortium
             args.notes.ignored.add(NoteCode.UNKNOWN_KEYS)
         if notes and args.descriptor.is_tabular:
             say(f"To change the draft, edit {DRAFT} in the result's folder, and run again with --option columns=@FILE.")
-    server, draft = consortium.server, workload.draft_of(args, drafted, {})
+    draft = workload.draft_of(args, drafted, {})
     # Nothing leaves this machine, so the public examples need no confirmation.
-    new = define_workload(server._way, args.name, draft, partial(public_examples.described, args))
+    new = define_workload(consortium.creator.coordinator, args.name, draft, partial(public_examples.described, args))
     args.public = new.public_examples
-    return publish_workload(server._way, new, server._publish)
+    return publish_workload(consortium.creator, new)
 
 
 def redacts(args: argparse.Namespace, config: dict[str, Any]) -> bool:
@@ -533,7 +533,7 @@ def simulate_language(
         compare_losses(args, language.study, session, config, out.path, consortium.settings_note, timeline)
 
 
-def save_result(args: argparse.Namespace, study: Study, session: Run, out: ResultFolder) -> None:
+def save_result(args: argparse.Namespace, study: Study, session: Session, out: ResultFolder) -> None:
     from .._local.fed_simulate.study import save_companions
 
     out.keep_weights(version := session.best())
@@ -553,7 +553,7 @@ def save_result(args: argparse.Namespace, study: Study, session: Run, out: Resul
 def compare_losses(
     args: argparse.Namespace,
     study: Study,
-    session: Run,
+    session: Session,
     config: dict[str, Any],
     out: Path,
     note: dict[str, Any],
@@ -580,7 +580,7 @@ def compare_losses(
         say("", *held_out_metrics(session, version))
 
 
-def remedies(args: argparse.Namespace, result: StudyResult, session: Run, version: Version) -> Iterator[str]:
+def remedies(args: argparse.Namespace, result: StudyResult, session: Session, version: StoredVersion) -> Iterator[str]:
     """Say what may give a better federated model."""
     from .._evaluate.comparison import POOLED
     from .._local.fed_simulate.loss_report import standing

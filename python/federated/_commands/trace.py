@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from .._client.stored_versions import trace_export
 from .._util.text import print_wrapped
-from .connection import parser, print_json, server_of
+from .connection import coordinator_of, parser, print_json
 
 
 def command(arguments: list[str]) -> int:
@@ -11,7 +12,7 @@ def command(arguments: list[str]) -> int:
     cli = parser("trace", "Shows which model version a file or folder was exported from.")
     cli.add_argument("path", metavar="PATH", help="a safetensors file, or a folder from fed model export --as")
     args = cli.parse_args(arguments)
-    version = server_of(args).version_of(args.path)
+    version = trace_export(coordinator_of(args), args.path)
     if args.json:
         print_json(**{key: version.facts[key] for key in ("workload", "version", "current", "digest")})
         return 0

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 from .._client.base_transfer.upload import Upload
 from .._util.text import say, shell_words
 from ..errors import FederatedError
-from .connection import add_server, print_json, server_of
+from .connection import add_server, coordinator_of, print_json
 from .options import Parser, ask_yes_or_no
 
 if TYPE_CHECKING:
-    from .._client.server import Server
+    from .._client.connections.coordinator import Coordinator
 
 
 def command(arguments: list[str]) -> int:
@@ -27,14 +27,15 @@ def command(arguments: list[str]) -> int:
     add_server(cli)
     args = cli.parse_args(arguments)
     with redirect_stdout(sys.stderr if args.json else sys.stdout):
-        upload(server_of(args), args.name, args.yes)
+        upload(coordinator_of(args), args.name, args.yes)
     if args.json:
         print_json(workload=args.name, status="stored")
     return 0
 
 
-def upload(server: Server, workload: str, is_confirmed: bool) -> None:
-    base, again = Upload(server._way, server._workload(workload)), f"fed workload upload-base {shell_words(workload)}"
+def upload(coordinator: Coordinator, workload: str, is_confirmed: bool) -> None:
+    base = Upload(coordinator, coordinator.workload_id(workload))
+    again = f"fed workload upload-base {shell_words(workload)}"
     if base.is_stored:
         return say(f'The coordinator already has the base model of "{workload}".')
     say(*base.screen())

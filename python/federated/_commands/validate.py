@@ -9,12 +9,13 @@ import warnings
 from collections.abc import Mapping
 from typing import Any
 
+from .._client.stored_versions import named_version
 from .._client.validation import Validation
 from .._util.tables import Table, table_rows
 from .._util.text import one_line, print_wrapped, say, shell_words
 from ..errors import FederatedError
 from .config import add_config, read_config
-from .connection import parser, print_json, server_of
+from .connection import coordinator_of, parser, print_json
 from .options import Parser, ask_yes_or_no, given_options
 
 FORMS = [f"WORKLOAD {way} [OPTION]..." for way in ("--leave-one-site-out", "--folds K", "--at SITE")]
@@ -92,7 +93,7 @@ def announce(validation: Validation) -> tuple[int, float]:
 
 
 def validate(args: argparse.Namespace) -> int:
-    version = server_of(args).version(args.workload, args.version)
+    version = named_version(coordinator_of(args), args.workload, args.version)
     validation = Validation(version, args.config, args.again)
     if args.at:
         validation.plan_evaluation(args.at)

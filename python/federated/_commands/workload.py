@@ -11,6 +11,7 @@ from typing import Any
 
 from .._bases.loading import DEVICES, choose_device
 from .._client.base_transfer.upload import upload_by_default
+from .._client.connections.coordinator import Coordinator
 from .._client.creation import (
     NewWorkload,
     WorkloadDraft,
@@ -19,7 +20,7 @@ from .._client.creation import (
     publish_workload,
     untrained_workload,
 )
-from .._client.server import Server
+from .._client.creator import Creator
 from .._util.text import print_wrapped, say, shell_words
 from .._workload.training import TrainingSpec, descriptor_named
 from ..errors import FederatedError
@@ -27,7 +28,7 @@ from ..recipes.drafts import Drafted, with_plain_group
 from ..recipes.privacy_option import check_privacy_option
 from . import drafting, public_examples, purpose
 from .config import add_config, pairs, read_config
-from .connection import add_server, print_json, server_of
+from .connection import add_server, coordinator_of, print_json
 from .options import Parser, warn_ignored
 from .upload_base import upload
 
@@ -159,13 +160,13 @@ def system_as_text(values: dict[str, Any], options: list[str]) -> dict[str, Any]
 def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, Any] | None:
     config = read_config(args.config)
     # Connect first, so that a connection error does not discard the user's edits to a draft.
-    server = server_of(args)
-    if (accepted := accepted_workload(server, args, recipe_args, config)) is None:
+    coordinator = coordinator_of(args)
+    if (accepted := accepted_workload(coordinator, args, recipe_args, config)) is None:
         print_wrapped("No workload was created.")
         return None
-    version = publish_workload(server._way, accepted, server._publish)
-    number = server._workload(args.name)
-    purpose.apply(server, number, args)
+    version = publish_workload(Creator(coordinator), accepted)
+    number = coordinator.workload_id(args.name)
+    purpose.apply(coordinator, number, args)
     if args.epsilon and not accepted.recipe.training["options"].get("group"):
         print_wrapped(
             "Epsilon protects each example separately. If a person can have several, use a workload with --group."
@@ -175,8 +176,8 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
         f" To invite a site: fed workload invite {shell_words(args.name)} SITE"
     )
     if args.upload_base:
-        upload(server, args.name, is_confirmed=False)
-    elif args.base is not None and not args.no_upload_base and not upload_by_default(server._way, number):
+        upload(coordinator, args.name, is_confirmed=False)
+    elif args.base is not None and not args.no_upload_base and not upload_by_default(coordinator, number):
         print_wrapped(
             f"To let sites get the base model from the coordinator: fed workload upload-base {shell_words(args.name)}"
         )
@@ -184,18 +185,18 @@ def create(args: argparse.Namespace, recipe_args: dict[str, Any]) -> dict[str, A
 
 
 def accepted_workload(
-    server: Server, args: argparse.Namespace, options: dict[str, Any], config: dict[str, Any]
+    coordinator: Coordinator, args: argparse.Namespace, options: dict[str, Any], config: dict[str, Any]
 ) -> NewWorkload | None:
     """Let the user review the draft and the public examples, and return None if either is declined."""
     from ..recipes.creation import creation_notes
 
     # Refuse a trained workload before the user has reviewed a draft for it.
-    untrained_workload(server._way, args.name)
+    untrained_workload(coordinator, args.name)
     if (drafted := drafting.with_draft(args, options) if args.like else Drafted(options, [])) is None:
         return None
     draft, review = draft_of(args, drafted, config), partial(public_examples.confirmed, args)
     try:
-        workload = define_workload(server._way, args.name, draft, review)
+        workload = define_workload(coordinator, args.name, draft, review)
     except public_examples.NotConfirmed:
         return None
     # The notes come before the base is loaded, which can take long or exhaust the memory.

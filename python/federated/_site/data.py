@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, cast
 from .._bases.loading import choose_device
 from .._bases.memory import free_memory
 from .._client.connections.coordinator import Coordinator
-from .._client.versions import training_at
+from .._client.stored_versions import training_at
 from .._island.island import show_event
 from .._island.models import Model, adapt
 from .._island.task import Task

@@ -108,10 +108,12 @@ class Clinic:
         options = self.training["options"]
         changed = [{**column, **columns.get(column["name"], {})} for column in options["columns"]]
         training = {**self.training, "options": {**options, "columns": changed}}
-        self.creator._way.call("set_training", workload_id=self.creator._workload(self.name), training=training)
+        self.creator._coordinator.call(
+            "set_training", workload_id=self.creator._coordinator.workload_id(self.name), training=training
+        )
 
     def roll_back(self, version: int) -> None:
-        self.sql("SELECT federated_rollback(%s, %s)", self.creator._workload(self.name), version)
+        self.sql("SELECT federated_rollback(%s, %s)", self.creator._coordinator.workload_id(self.name), version)
 
     def events(self, kind: str) -> list[dict[str, Any]]:
         return [line for line in self.site.journal.events() if line["event"] == kind]
@@ -185,7 +187,9 @@ class Consortium:
         self.program, self.options = NO_MODEL + FED, ["--yes", "--compare=no", "--redact=no"]
 
     def join(self, name, *options, max_islands=None, **policy):
-        code = create_invitation(self.admin._way, self.admin._workload(self.workload), name, None, max_islands)["code"]
+        code = create_invitation(
+            self.admin._coordinator, self.admin._coordinator.workload_id(self.workload), name, None, max_islands
+        )["code"]
         (file := self.owner.folder / f"{name}.json").write_text(json.dumps(policy))
         arguments = ("join", self.owner.api.url, self.owner.file, *self.options, "--policy", file, *options)
         self.launch(name, *arguments, typed=code)

@@ -39,10 +39,10 @@ def while_running(sites: Collection[Forked], condition: Callable[[], object]) ->
 
 def session_column(run: Run, column: str) -> Any:
     """Read one column of a session's row. The properties of `Run` build its whole document, too slowly for polling."""
-    way = run._way
-    if hasattr(way, "query"):
-        return way.rows("sessions", id=run.id)[0][column]
-    return way.request(f"sessions?id=eq.{run.id}&select={column}")[0][column]
+    coordinator = run.server._coordinator
+    if hasattr(coordinator, "query"):
+        return coordinator.rows("sessions", id=run.id)[0][column]
+    return coordinator.request(f"sessions?id=eq.{run.id}&select={column}")[0][column]
 
 
 def status_of(run: Run) -> str:

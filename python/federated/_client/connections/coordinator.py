@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import re
+import unicodedata
 import warnings
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -57,6 +59,8 @@ class Coordinator(ABC):
         # Passed to each call of fed.
         self.options: list[str] = []
         self.member: str | None = None
+        # A simulation's cluster, which this reference keeps running while somebody can still ask it.
+        self.private_cluster: object = None
 
     @contextmanager
     def acting_as(self, member: str | None) -> Iterator[None]:
@@ -83,6 +87,18 @@ class Coordinator(ABC):
     @abstractmethod
     def extension_version(self) -> str:
         """Return the version of the coordinator, as MAJOR.MINOR.PATCH."""
+
+    def workload_id(self, name: str) -> int:
+        """Find a workload by its name, however its accents are encoded, or else by its id."""
+        forms = dict.fromkeys((name, *(unicodedata.normalize(form, name) for form in ("NFC", "NFD"))))
+        found = [row for form in forms for row in self.rows("workloads", name=form)]
+        if not found and re.fullmatch("[1-9][0-9]{0,17}", name):
+            found = self.rows("workloads", id=name)
+        if not found:
+            raise FederatedError(
+                f'there is no workload "{name}"; create it with fed workload create or Server.publish()'
+            )
+        return int(found[0]["id"])
 
     def check_version(self) -> None:
         """Refuse a coordinator of an older minor version, which may lack any function that this package calls."""
@@ -194,6 +210,16 @@ class Database(Coordinator):
         dsn, secret = program.without_password(self.dsn)
         # Also an empty one, or fed would use the saved login.
         return program.run(*arguments, "--dsn", dsn, *self.options, env={**self.env, **secret}, on_line=on_line)
+
+
+def open_database(dsn: str, env: Mapping[str, object] | None = None, insecure: bool = False) -> Database:
+    """Connect to a database. Unless `insecure`, a remote one must prove its identity."""
+    if not insecure:
+        check_tls(dsn)
+    database = Database(dsn, env)
+    if insecure:
+        database.options.append("--insecure")
+    return database
 
 
 def check_tls(dsn: str) -> None:

@@ -14,8 +14,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from ..._client.run import Run
+from ..._client.connections.coordinator import open_database
+from ..._client.creator import Creator, Judging
 from ..._client.server import Server
+from ..._client.session import Session
 from ..._site import keys, turns
 from ..._site.folder import Folder
 from ..._site.site import Site
@@ -69,7 +71,8 @@ class Consortium:
         self.folder = Path(tempfile.mkdtemp(prefix="federated-study-", dir=self.coordinator.folder.parent))
         self.cleanup_pipe = remove_at_exit(self.folder, stack)
         stack.callback(self.stop_sites)
-        self.server = Server(self.coordinator.user_dsn())
+        self.creator = Creator(open_database(self.coordinator.user_dsn()))
+        self.server = Server(self.creator)
 
     def home(self, site: str) -> Path:
         return self.folder / "homes" / site
@@ -127,31 +130,31 @@ class Consortium:
     def plan(self, rounds: int, config: Mapping[str, Any]) -> dict[str, Any]:
         """Return the settings and the duration that a session would have."""
         request = {"total_rounds": rounds, "config": checked_config(self.session_config(config))}
-        workload = self.server._workload(self.workload)
-        return dict(self.server._way.call("plan_session", base_workload_id=workload, **request))
+        workload = self.creator.coordinator.workload_id(self.workload)
+        return dict(self.creator.coordinator.call("plan_session", base_workload_id=workload, **request))
 
-    def start(self, rounds: int, config: Mapping[str, Any], is_noted: bool = False) -> Run:
+    def start(self, rounds: int, config: Mapping[str, Any], is_noted: bool = False) -> Session:
         """Start a session. `is_noted` says that the user has seen the note on its settings."""
         given = self.session_config(config)
         if given.get("secure_aggregation"):
             self.verify_keys()
         with warnings.catch_warnings(record=True) as notices:
             warnings.simplefilter("always", UserWarning)
-            run = self.server.start(self.workload, rounds, **given)
+            run = self.creator.start(self.workload, rounds, given, Judging())
         say(*(f"  Note: {notice.message}." for notice in notices))
         self.settings_note = run.document["settings_note"] or {}
         if self.settings_note and not is_noted:
             say(f"  Note: {self.settings_note['text']}.")
         return run
 
-    def follow(self, run: Run, on_round: Callable[[int, int], None] = say_round) -> None:
+    def follow(self, run: Session, on_round: Callable[[int, int], None] = say_round) -> None:
         """Report each round as it begins, and raise unless the session completes with all sites."""
         shown = 0
 
         def has_ended() -> bool:
             nonlocal shown
             # The session's document would cost the server far more than this row.
-            (row,) = self.server._way.rows("sessions", id=run.id)
+            (row,) = self.creator.coordinator.rows("sessions", id=run.id)
             if row["current_round"] > shown:
                 on_round(shown := row["current_round"], row["total_rounds"])
             return row["status"] in ("completed", "failed", "cancelled")

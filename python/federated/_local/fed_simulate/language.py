@@ -7,8 +7,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, cast
 
-from ..._client.run import Run
-from ..._client.versions import Version
+from ..._client.session import Session
+from ..._client.stored_versions import StoredVersion
 from ..._evaluate.baselines import BaselinePlan, KeptRound
 from ..._evaluate.memorisation.forgetting import has_quiz
 from ..._util.progress import hiding_progress, progress
@@ -66,7 +66,7 @@ class LanguageStudy:
             self.study.release()
         return Timeline(forecast.stages())
 
-    def session_facts(self, session: Run, version: Version) -> dict[str, Any]:
+    def session_facts(self, session: Session, version: StoredVersion) -> dict[str, Any]:
         """Describe the federation's training and protection, for the part "session" of comparison.json."""
         document, context = session.document, self.study.recipe._site_context
         config, rounds = document["config"], min(self.rounds, document["current_round"])
@@ -89,7 +89,7 @@ class LanguageStudy:
             "examples_seen": seen if is_matched else None,
         }
 
-    def compare_answers(self, session: Run, version: Version, timeline: Timeline, out: Path) -> None:
+    def compare_answers(self, session: Session, version: StoredVersion, timeline: Timeline, out: Path) -> None:
         """Compare a declared task's models. The folder always has the results so far."""
         study, session_facts = self.study, self.session_facts(session, version)
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from ..._bases.contents import model_files
 from ..._bases.files import fetch
-from ..._client.versions import Version
+from ..._client.stored_versions import StoredVersion
 from ..._util.text import say, size_text
 from ...errors import FederatedError
 
@@ -35,7 +35,7 @@ class ResultFolder:
         if not os.access(self.path, os.W_OK | os.X_OK):
             raise FederatedError(f'--out "{self.path}" is not writable; choose another folder')
 
-    def check_room(self, first: Version) -> None:
+    def check_room(self, first: StoredVersion) -> None:
         """Refuse to train a model that could not be saved. A base is merged into it, beside the saved weights."""
         needed = 4 * first.facts["parameters"] + OTHER_BYTES
         if base := first.training.get("base"):
@@ -47,7 +47,7 @@ class ResultFolder:
                 " Free some space, or choose another disk with --out"
             )
 
-    def keep_weights(self, version: Version) -> None:
+    def keep_weights(self, version: StoredVersion) -> None:
         """Save only the weights, which are small and need no library. If the folder fails, use a temporary one."""
         try:
             self.refuse_used()

@@ -12,8 +12,8 @@ from typing import Any
 
 from ..._bases.memory import free_memory
 from ..._client.display import basis_words, has_noisy_metrics, judgement_of, metric_words, verdict_lines
-from ..._client.run import Run
-from ..._client.versions import Version
+from ..._client.session import Session
+from ..._client.stored_versions import StoredVersion
 from ..._evaluate.baselines import BaselinePlan, Baselines
 from ..._evaluate.training import weights_of
 from ..._evaluate.verdict import FEDERATED
@@ -223,7 +223,7 @@ class Study:
             self.loaded = None
             free_memory()
 
-    def test_federated(self, comparison: ModelComparison, version: Version, plan: BaselinePlan) -> None:
+    def test_federated(self, comparison: ModelComparison, version: StoredVersion, plan: BaselinePlan) -> None:
         # With epsilon the model may have other layers than the baselines have.
         is_private = "privacy" in version.training
         recipe = recipe_in(self.recipe._site_context, version.training) if is_private else None
@@ -231,7 +231,9 @@ class Study:
         version.load(models.model.target)
         comparison.test_federated(models, weights_of(models.model, models.initial))
 
-    def compare(self, comparison: ModelComparison, version: Version, plan: BaselinePlan, rounds: int) -> StudyResult:
+    def compare(
+        self, comparison: ModelComparison, version: StoredVersion, plan: BaselinePlan, rounds: int
+    ) -> StudyResult:
         """Score a session's version, and baselines that train for so many rounds."""
         self.test_federated(comparison, version, plan)
         baselines = self.model(plan)
@@ -260,7 +262,7 @@ def counts_text(*parts: Examples) -> str:
     return text
 
 
-def held_out_metrics(run: Run, version: Version) -> Iterator[str]:
+def held_out_metrics(run: Session, version: StoredVersion) -> Iterator[str]:
     """Describe the sites' own evaluations of the initial and the saved model, for a simulation without test rows."""
     document = run.document
     if judgement := judgement_of(document):
@@ -279,8 +281,9 @@ def held_out_metrics(run: Run, version: Version) -> Iterator[str]:
             yield f"  {name}: {metric_words(metrics)}{basis_words(metrics)}"
 
 
-def save_companions(version: Version, out: Path, with_report: bool) -> None:
+def save_companions(version: StoredVersion, out: Path, with_report: bool) -> None:
     if with_report:
-        (out / "report.html").write_text(version._way.ask("report", version_id=version.facts["version_id"]), "utf-8")
+        report = version.coordinator.ask("report", version_id=version.facts["version_id"])
+        (out / "report.html").write_text(report, "utf-8")
     if descriptor_of(version.training).generates_text:
         (out / BASE_FILE).write_text(json.dumps(version.training["base"], indent=2) + "\n")

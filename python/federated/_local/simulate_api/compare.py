@@ -12,7 +12,7 @@ from typing import Any
 
 import numpy as np
 
-from ..._client.run import Run
+from ..._client.session import Session
 from ..._evaluate.audit import audit, memorisation_note
 from ..._evaluate.held_out import compare_folds, tuned_fold
 from ..._evaluate.report import table, verdict
@@ -147,17 +147,19 @@ def check_sites(sites: list[SimulatedSite], splits: Mapping[str, Split], config:
             trainer_of(site, splits[site.host_id], {**DEFAULTS, **config}, Path(folder))
 
 
-def compare_sites(run: Run, sites: list[SimulatedSite], splits: Mapping[str, Split]) -> dict[str, dict[str, Any]]:
+def compare_sites(
+    session: Session, sites: list[SimulatedSite], splits: Mapping[str, Split]
+) -> dict[str, dict[str, Any]]:
     """Prints the table of each site, and returns the reports."""
-    config, rows, reports = run.document["config"], run.rounds, {}
-    rounds, planned = max(1, len(rows) - 1), run.document["total_rounds"]
+    config, rows, reports = session.document["config"], session.rounds, {}
+    rounds, planned = max(1, len(rows) - 1), session.document["total_rounds"]
     print(
         "training a local baseline and fine-tuning the joint model at each site; this takes as long as"
         f" {3 * rounds + 6} rounds",
         file=sys.stderr,
     )
     with tempfile.TemporaryDirectory() as temporary:
-        versions = {"base": run._version(rows[0]["version_id"]), "joint": run.best()}
+        versions = {"base": session.version(rows[0]["version_id"]), "joint": session.best()}
         files = [version.save(Path(temporary, f"{name}.safetensors")) for name, version in versions.items()]
         names = list(load_arrays(files[0]))
         for number, site in enumerate(sites):

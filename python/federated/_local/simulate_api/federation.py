@@ -13,8 +13,8 @@ from typing import Any
 
 import psycopg
 
-from ..._client.connections.coordinator import words_of
-from ..._client.server import Server, connect
+from ..._client.connections.coordinator import open_database, words_of
+from ..._client.creator import Creator
 from ..._island.island import Island, write_members
 from ..._util import program
 from ...errors import FederatedError, SessionError
@@ -72,16 +72,15 @@ class Federation:
                 "UPDATE federated.islands SET group_name = %s WHERE host_id = ANY (%s)", (GROUP, list(self.folders))
             )
 
-    def creator(self, secure: bool) -> Server:
-        """The server, which knows its Islands, as somebody who starts sessions there."""
+    def creator(self, secure: bool) -> Creator:
+        """Register the Islands, and connect to the coordinator as a creator."""
         self.register()
         self.secure = secure
         if secure:
             self.exchange_identities()
-        server = connect(self.cluster.dsn("creator"))
-        # The server lives as long as somebody can still ask it.
-        server._cluster = self.cluster
-        return server
+        coordinator = open_database(self.cluster.dsn("creator"))
+        coordinator.private_cluster = self.cluster
+        return Creator(coordinator)
 
     def exchange_identities(self) -> None:
         """Everybody's keys, known to the server and to each other, as secure aggregation needs them."""

@@ -10,8 +10,10 @@ from pathlib import Path
 from typing import Any, SupportsIndex
 
 from ..._client.connections.coordinator import OVER
+from ..._client.creator import Creator, Judging
 from ..._client.run import Run
 from ..._client.server import Server
+from ..._client.session import Session
 from ..._island.models import Model, adapt
 from ..._island.worker import Evaluate, Train
 from ..._util.values import checked_config, whole
@@ -76,31 +78,35 @@ def simulate(
     place = None if directory is None else Path(directory)
     federation = Federation([worker.host_id for worker in workers], place)
     federation.dp_sgd = "row" if config.get("dp_mode") == "record" else None
-    run = None
+    session = None
     try:
-        server = federation.creator(secure=bool(config.get("secure_aggregation")))
-        run = unfinished(server, workload, {"rounds": whole(rounds, "rounds"), **checked_config(config)}, workers)
-        if run is None:
-            server.publish(workload, model)
+        creator = federation.creator(secure=bool(config.get("secure_aggregation")))
+        session = unfinished(creator, workload, {"rounds": whole(rounds, "rounds"), **checked_config(config)}, workers)
+        if session is None:
+            creator.publish(workload, model)
         federation.start(workload, workers, apart=processes > 1)
-        if run is None:
+        judging = Judging(held_out, model, patience)
+        if session is None:
             defaults = {"min_participants": len(workers), "seed": 0, **({"keep_versions": "all"} if place else {})}
-            run = server.start(workload, rounds, held_out=held_out, patience=patience, **{**defaults, **config})
+            # The session's name is no key of its config.
+            name = config.pop("name", None)
+            session = creator.start(workload, rounds, defaults | config, judging, name)
         else:
-            run = go_on(server, run, held_out=held_out, model=model, patience=patience)
-        run._is_simulated = True
-        run._watch(show, federation.check)
+            session = go_on(creator, session, judging)
+        session.is_simulated = True
+        session.watch(show, federation.check)
+        run = Run(Server(creator), session)
         if compare:
             federation.stop()
-            run.comparison = compare_sites(run, workers, splits)
+            run.comparison = compare_sites(session, workers, splits)
     except BaseException as error:
         federation.stop()
-        if run is not None and isinstance(error, KeyboardInterrupt):
-            interrupt(run, place is not None)
-            return run
-        if run is not None and has_models(run):
-            # Whoever keeps the error keeps the server, too.
-            error.__dict__["run"] = run
+        if session is not None and isinstance(error, KeyboardInterrupt):
+            interrupt(session, place is not None)
+            return Run(Server(creator), session)
+        if session is not None and has_models(session):
+            # The error keeps the coordinator running, because it refers to the session.
+            error.__dict__["run"] = Run(Server(creator), session)
             print(
                 "the models of the completed rounds are available in the exception's `run` attribute",
                 file=sys.stderr,
@@ -119,38 +125,40 @@ def splits_of(sites: Any, compare: Any) -> dict[str, Split]:
     return {str(name): split(data, f"sites[{name!r}]") for name, data in sites.items()} if is_needed else {}
 
 
-def interrupt(run: Run, is_kept: bool) -> None:
+def interrupt(session: Session, is_kept: bool) -> None:
     try:
         if is_kept:
-            run.pause("interrupted")
+            session.pause("interrupted")
             print("interrupted: repeat the same call to resume the session", file=sys.stderr)
         else:
-            run.cancel("interrupted")
+            session.cancel("interrupted")
             print(
                 "interrupted: the session was cancelled, but the models of its completed rounds are kept",
                 file=sys.stderr,
             )
     except FederatedError:
         # It may have come to its end meanwhile.
-        if run.status not in OVER:
+        if session.status not in OVER:
             raise
 
 
-def has_models(run: Run) -> bool:
+def has_models(session: Session) -> bool:
     try:
-        return any(row["round"] for row in run.rounds)
+        return any(row["round"] for row in session.rounds)
     except FederatedError:
         return False
 
 
-def unfinished(server: Server, workload: str, given: Mapping[str, Any], workers: list[SimulatedSite]) -> Run | None:
+def unfinished(
+    creator: Creator, workload: str, given: Mapping[str, Any], workers: list[SimulatedSite]
+) -> Session | None:
     """The newest session of a directory that was used before, if it has not come to its end."""
-    found = [row for row in server.runs() if row["workload"] == workload and row["status"] not in OVER]
+    found = [row for row in creator.sessions() if row["workload"] == workload and row["status"] not in OVER]
     if not found:
         return None
-    run = server.run(found[0]["id"])
-    refuse_changes(run.document, given, {worker.host_id for worker in workers})
-    return run
+    session = creator.session(found[0]["id"], Judging())
+    refuse_changes(session.document, given, {worker.host_id for worker in workers})
+    return session
 
 
 def refuse_changes(begun: Mapping[str, Any], given: Mapping[str, Any], sites: set[str]) -> None:
@@ -168,12 +176,12 @@ def refuse_changes(begun: Mapping[str, Any], given: Mapping[str, Any], sites: se
         )
 
 
-def go_on(server: Server, run: Run, **judging: Any) -> Run:
+def go_on(creator: Creator, session: Session, judging: Judging) -> Session:
     """With a session that was interrupted, by hand or by a crash."""
-    print(f"continuing an interrupted session: {run!r}", file=sys.stderr)
-    if run.status == "paused":
-        run.resume()
-    return server.run(run.id, **judging)
+    print(f"continuing an interrupted session: {session!r}", file=sys.stderr)
+    if session.status == "paused":
+        session.resume()
+    return creator.session(session.id, judging)
 
 
 def refuse_gpu() -> None:

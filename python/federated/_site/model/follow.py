@@ -21,7 +21,7 @@ from ..._bases.loading import stored_weights
 from ..._bases.memory import free_memory
 from ..._bases.state import state_folder
 from ..._client.connections.coordinator import Coordinator
-from ..._client.versions import training_at
+from ..._client.stored_versions import training_at
 from ..._read.folders import files_in
 from ..._read.memory import available_memory
 from ..._use.exports.adapter_files import is_trained_adapter

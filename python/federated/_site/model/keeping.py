@@ -13,7 +13,7 @@ import numpy as np
 
 from ..._bases.memory import free_memory
 from ..._client.connections.coordinator import Coordinator
-from ..._client.versions import training_at
+from ..._client.stored_versions import training_at
 from ..._evaluate.scores import Scores, recipe_scores
 from ..._evaluate.scoring.measures import LABELS, difference, mean_score, share
 from ..._island.models import Model, adapt
