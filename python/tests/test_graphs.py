@@ -20,6 +20,7 @@ from federated._compute.layout import TokenBatch, TreeLayout
 from federated._compute.packing import ScoredRow
 from federated._evaluate.memorisation.recital import RecitalTest
 from federated._island.models import adapt
+from federated._island.task import state_of
 from federated._read.example import Example
 from federated._site.consent.dry_run import DryRunTask
 from federated._use.answerer import Answerer
@@ -364,7 +365,7 @@ def test_a_stopped_round_continues_from_its_checkpoint(base, gpu, tmp_path):
 
         (recipe, net), steps = built(base), count()
         task = task_of(limited_talks(recipe, 12))
-        task._checkpoint, task.host_id, task.proximal = file, "north", proximal
+        state_of(task).checkpoint, task.host_id, task.proximal = file, "north", proximal
         return train_round(recipe, net, task), flat(trainable(net)).detach().cpu(), next(steps)
 
     expected = a_round(None)

@@ -51,7 +51,7 @@ class Group:
         write_members(folder / "members", {})
         files = {"members": folder / "members", "state_dir": folder / "state", "trust": folder / "trust"}
         island = Island("acme", dsn=cluster.dsn("acme"), env=None, url=None, **files)
-        self.conversation = Conversation(island._arguments("grouped"), island._env, self.events.put)
+        self.conversation = Conversation(island._inner.arguments("grouped"), island._inner.env, self.events.put)
         self.thread = threading.Thread(target=serve_tasks, args=(self.conversation, self.worker))
         self.thread.start()
         self.until_loaded()

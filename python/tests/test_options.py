@@ -454,7 +454,7 @@ def test_login(
         patch.setattr(program, "run", lambda *words, **options: calls.append(words))
         patch.setattr("federated._client.connections.coordinator.Database.open", lambda self: None)
         patch.setattr("federated._client.connections.coordinator.Database.extension_version", lambda self: VERSION)
-        federated.Island("north")._fetch("toy", tmp_path / "toy.safetensors")
+        federated.Island("north")._inner.fetch("toy", tmp_path / "toy.safetensors")
         federated.connect()._coordinator.fed("session", "list")
     assert [words[0] for words in calls] == ["model", "connection", "session"]
     assert [words[-2:] for words in calls] == [("--dsn", "")] * 3

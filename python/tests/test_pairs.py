@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import numpy as np
@@ -14,8 +13,10 @@ import torch
 from sites import as_agreed, settings_with
 from test_recipe_algorithms import INPUTS
 
+from federated._island.task import state_of
 from federated._read.split import all_held_out
 from federated._site import base_losses, dataset
+from federated._site.consent.dry_run import DryRunTask
 from federated._site.folder import Folder
 from federated._site.gate import Gate, not_agreed
 from federated._site.settings import SHARES
@@ -41,10 +42,10 @@ class PairingSite:
         document = {"kind": kind, "session_id": "s", "round": 1, "total_rounds": 1, "config": {}}
         (file := self.folder.path / "task").write_text(json.dumps(document | {"sum_slots": self.slots} | keys))
         turn = Turn(self.settings, self.folder, self.recipe, self.reading, {"FED_MODEL": "", "FED_TASK": str(file)})
-        task = SimpleNamespace(data=self.data)
+        task = DryRunTask(self.data, {})
         with torch.no_grad():
             turn.evaluation(self.recipe.session_metrics)(self.net, task)
-        return Gate(self.settings).ask(message={"sums": task._sums or {}})["message"].get("sums", {})
+        return Gate(self.settings).ask(message={"sums": state_of(task).sums or {}})["message"].get("sums", {})
 
     def losses(self) -> Any:
         rows = self.data.held_out

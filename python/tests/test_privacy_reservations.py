@@ -48,8 +48,8 @@ class Machine:
             admin.execute("SELECT federated_enroll_identity(%s, %s)", (name, bytes.fromhex(key)))
         program.run("island", "trust", "trust", name, key)
         terms = {**TERMS, "ledger": "ledger", "workload": workload, **terms}
-        island._options.update(identity=f"{name}.key", trust="trust", record_privacy=json.dumps(terms))
-        self.commands[name] = [program.path(), *island._arguments(workload), "--train", TRAINER]
+        island._inner.options.update(identity=f"{name}.key", trust="trust", record_privacy=json.dumps(terms))
+        self.commands[name] = [program.path(), *island._inner.arguments(workload), "--train", TRAINER]
         if is_held:
             Path(f"{name}.held").touch()
         self.start(name)

@@ -1,5 +1,6 @@
 """Tests the redaction of the recipe `text`: a word of fewer than five persons has no effect on an update."""
 
+import json
 import re
 from dataclasses import replace
 from types import SimpleNamespace
@@ -14,8 +15,10 @@ from test_text import LABELS, bert, examples, notes, recipe_on  # noqa: F401
 
 import federated
 from federated._evaluate.training import recipe_trainer, weights_of
+from federated._island.models import adapt
 from federated._island.models.adapters import module_model
-from federated._island.task import Task
+from federated._island.task import Task, state_of
+from federated._island.task_state import Assignment
 from federated._site import dataset, runner
 from federated._site.context import context_of
 from federated._site.gate import Gate
@@ -40,7 +43,7 @@ def trained(recipe, rows, groups=(), rounds=1):
     """Return the tensors after a session's rounds at one site."""
     torch.manual_seed(0)
     net, data = recipe.build().train(), Examples(rows, [], {}, groups=groups)
-    task = SimpleNamespace(data=data, config={}, round=1, total_rounds=1, seed=0, _holds={}, **recipe.config)
+    task = SimpleNamespace(data=data, config={}, round=1, total_rounds=1, seed=0, **recipe.config)
     task.log, task.proximal = lambda **_: None, lambda _: 0.0
     for _ in range(rounds):
         recipe.train(net, task)
@@ -167,10 +170,12 @@ def test_a_model_that_stays_at_the_site_learns_all_words(file, tmp_path):
     assert all(has_name(model.target, example) for example in data.trained)
 
 
-def test_no_hyperparameter_makes_a_task_stay_at_the_site():
-    task = Task.__new__(Task)
-    task.config = {"hyperparameters": {"_stays_at_site": True}}
-    assert not task._stays_at_site
+def test_no_hyperparameter_makes_a_task_stay_at_the_site(tmp_path):
+    wishes = dict.fromkeys(("stays_at_site", "_state"), True)
+    (file := tmp_path / "task").write_text(json.dumps({"kind": "train", "config": {"hyperparameters": wishes}}))
+    files = {"FED_TASK": str(file), "FED_HOST_ID": "north", "FED_SESSION": "s", "FED_ROUND": "1"}
+    task = Task(Assignment(files, adapt({}), {}), None, print)
+    assert task.stays_at_site and not state_of(task).stays_at_site
 
 
 def test_record_level_noise_replaces_redaction_and_needs_no_cap(file):

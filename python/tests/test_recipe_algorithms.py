@@ -73,7 +73,7 @@ def test_each_algorithm_trains_or_is_refused(cluster, server, tmp_path, monkeypa
     config = {"min_participants": 1, "base_version": "1", "publish": "last", "make_current": "never"}
     if recipe.privacy:
         trainer, config["epsilon_budget"] = PrivateTrainer(recipe), 0.5
-        island._options["record_privacy"] = json.dumps({**recipe.privacy, "ledger": "ledger"})
+        island._inner.options["record_privacy"] = json.dumps({**recipe.privacy, "ledger": "ledger"})
 
     def weights(version):
         model = adapt(version.load(net))

@@ -266,7 +266,7 @@ class Study:
         version = server.create(name, "table", columns=COLUMNS, target="ill", epsilon=3, group=group)
         self.recipe, self.island = recipe_of(version.training), add_island(cluster, name)
         self.terms = {**self.recipe.privacy, "ledger": str(self.ledger), **terms}
-        self.island._options["journal"] = self.journal = folder / f"{name}.journal"
+        self.island._inner.options["journal"] = self.journal = folder / f"{name}.journal"
 
     def run(self, train=None, epsilon_budget=3, **config):
         """A session of two rounds. Returns the reason why the Island was dropped from it, if it was."""
@@ -276,7 +276,7 @@ class Study:
     def take_part(self, train=None):
         trainer = self.trainer = PrivateTrainer(self.recipe)
         data = independent(rows(300), rows(100, 1))
-        self.island._options["record_privacy"] = json.dumps(self.terms)
+        self.island._inner.options["record_privacy"] = json.dumps(self.terms)
         # It raises if the session fails.
         with suppress(FederatedError):
             given = {"samples": data, "evaluate": trainer.evaluate, "until_done": True}
@@ -372,7 +372,7 @@ def test_training_that_a_crash_interrupts_is_charged_once(cluster, server, tmp_p
     study.run(crash)
     assert len(study.entries()) == 1 and not study.journal.read_text()
     assert study.take_part() is None and [entry["round"] for entry in study.entries() if "steps" in entry] == [1, 2]
-    assert not list(study.island._options["state_dir"].rglob("charged-*")), "a repeated update would be free"
+    assert not list(study.island._inner.options["state_dir"].rglob("charged-*")), "a repeated update would be free"
 
 
 @pytest.mark.parametrize("name", ["verified", "unverified"])
@@ -386,7 +386,7 @@ def test_secure_aggregation_sums_the_histogram_and_a_failed_key_agreement_is_fre
         if name == "verified" or not islands:
             program.run("island", "trust", str(trust), host_id, key)
         terms = json.dumps({**recipe.privacy, "ledger": str(tmp_path / f"{host_id}.ledger")})
-        island._options.update(identity=tmp_path / host_id, trust=trust, record_privacy=terms)
+        island._inner.options.update(identity=tmp_path / host_id, trust=trust, record_privacy=terms)
         islands.append(island)
     run = server.start(name, 3, min_participants=3, secure_aggregation=True, secagg_max_attempts=1, epsilon_budget=3)
 
@@ -420,7 +420,7 @@ def test_it_fails_closed(cluster, server, tmp_path, name, reason):
     if name == "damaged":
         study.ledger.write_text('{"steps": 10}\n')
     if name == "policy":
-        study.island._options["policy"] = tmp_path / "policy"
+        study.island._inner.options["policy"] = tmp_path / "policy"
         (tmp_path / "policy").write_text('{"require": ["differential_privacy"]}')
     with ignoring_conditions(cluster):
         assert reason in study.run((lambda net, task: None) if name == "unconfirmed" else None)
@@ -458,8 +458,8 @@ def test_a_trainer_that_declares_dp_sgd_is_charged_first_and_never_sends_without
     name, net = "record-own", {"weight": np.zeros(2, np.float32)}
     server.publish(name, net)
     island, mechanisms = add_island(cluster, name), []
-    ledger, journal = island._options["state_dir"] / "session-ledgers" / f"{name}.jsonl", tmp_path / "journal"
-    island._options.update(dp_sgd="row", journal=journal)
+    ledger, journal = island._inner.options["state_dir"] / "session-ledgers" / f"{name}.jsonl", tmp_path / "journal"
+    island._inner.options.update(dp_sgd="row", journal=journal)
 
     def train(net, task):
         assert len(ledger.read_text().splitlines()) == len(mechanisms) + 1

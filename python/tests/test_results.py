@@ -27,7 +27,7 @@ def test_results_arrive_in_order(cluster: Cluster, server: federated.Server, tmp
     """The command fails for a while, and later results wait for the first one."""
     server.publish("ordered", {"w": np.zeros(1, np.float32)})
     island = add_island(cluster, "takes-results")
-    island._options["on_version"] = (
+    island._inner.options["on_version"] = (
         f'cd {tmp_path}; echo "$FED_VERSION" >>tried; [ -e repaired ] || {{ echo "the disk is full" >&2; exit 1; }};'
         ' echo "$FED_VERSION $FED_SESSION $FED_CURRENT" >>got; cp "$FED_MODEL" "$FED_WORKLOAD-$FED_VERSION"'
     )
@@ -40,7 +40,7 @@ def test_results_arrive_in_order(cluster: Cluster, server: federated.Server, tmp
     assert set((tmp_path / "tried").read_text().split()) == {"2"}
     (tmp_path / "repaired").touch()
     server._coordinator.call("rollback", workload_id=server._coordinator.workload_id("ordered"), version=5)
-    island._options["once"] = str(runs[-1].id)
+    island._inner.options["once"] = str(runs[-1].id)
     island.run("ordered", {}, step, samples=1)
     expected = [f"{version} {run.id} {int(version == 5)}" for version, run in enumerate(runs, 2)]
     assert (tmp_path / "got").read_text().splitlines() == expected
@@ -62,10 +62,10 @@ def test_results_arrive_after_a_secure_session_was_refused(
             island = add_island(cluster, name)
             key = program.run("island", "keygen", str(tmp_path / f"{name}.key")).strip()
             admin.execute("SELECT federated_enroll_identity(%s, %s)", (name, bytes.fromhex(key)))
-            island._options.update(identity=tmp_path / f"{name}.key", trust=tmp_path / "trust", train=train)
-            island._options.update(on_version=f'echo "$FED_SESSION" >>{tmp_path}/{name}.got', heartbeat=0.2)
+            island._inner.options.update(identity=tmp_path / f"{name}.key", trust=tmp_path / "trust", train=train)
+            island._inner.options.update(on_version=f'echo "$FED_SESSION" >>{tmp_path}/{name}.got', heartbeat=0.2)
             with (tmp_path / f"{name}.log").open("w") as log:
-                process = subprocess.Popen([program.path(), *island._arguments("beside", 9)], stderr=log)
+                process = subprocess.Popen([program.path(), *island._inner.arguments("beside", 9)], stderr=log)
             stack.enter_context(process)
             stack.callback(process.terminate)
         masked = server.start("beside", 1, min_participants=3, secure_aggregation=True)

@@ -118,7 +118,7 @@ def test_a_code_works_once(trial: TrialCoordinator) -> None:
     password = json.loads(home.folder.login.read_text())["password"]
     assert home.folder.login.stat().st_mode & 0o777 == trial.log.stat().st_mode & 0o777 == 0o600
     shown = trial.log.read_text() + json.dumps(
-        [home.folder.settings.read_text(), home.journal.events(), home.connection.island("once")._arguments("risk", 1)]
+        [home.folder.settings.read_text(), home.journal.events(), home.connection.island("once").arguments("risk", 1)]
     )
     assert not [secret for secret in (code, code_digest("password", code).hex(), password) if secret in shown]
 
@@ -317,7 +317,7 @@ def test_a_site_has_only_its_own_privileges(trial: TrialCoordinator, monkeypatch
         for name, value in {"PGPASSWORD": "own", "PGOPTIONS": "-c role=own", "PGSSLMODE": "verify-full"}.items():
             patch.setenv(name, value)
         site = home.connection.open()
-        assert "risk" in site.fed("workload", "list") and "PGOPTIONS" not in home.connection.island("limited")._env
+        assert "risk" in site.fed("workload", "list") and "PGOPTIONS" not in home.connection.island("limited").env
     site.call("accept_workload", workload_id=1)
     with pytest.raises(FederatedError, match='not invited to workload "other"'):
         site.call("accept_workload", workload_id=2)

@@ -262,8 +262,8 @@ def island(machine, tmp_path):  # noqa: F811
         site, client = joined(name, 3, dataset, workload=workload), add_island(machine.cluster, name)
         policy = Gate(site.settings).write_policy(site.folder)
         accounts.write_terms(site, site.members.known())
-        client._options.update(policy=policy, dp_sgd="row", state_dir=site.folder.fed_state)
-        machine.commands[name] = [program.path(), *client._arguments(workload), "--train", TRAINER]
+        client._inner.options.update(policy=policy, dp_sgd="row", state_dir=site.folder.fed_state)
+        machine.commands[name] = [program.path(), *client._inner.arguments(workload), "--train", TRAINER]
         if is_held:
             Path(f"{name}.held").touch()
         machine.start(name)

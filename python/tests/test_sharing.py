@@ -3,7 +3,6 @@
 import itertools
 import json
 from collections import Counter
-from types import SimpleNamespace
 
 import pytest
 import torch
@@ -12,7 +11,9 @@ from support.coordinator import token
 from support.site import COLUMNS, clinic, patients  # noqa: F401 - a fixture
 
 import federated
+from federated._island.task import state_of
 from federated._site import dataset, runner
+from federated._site.consent.dry_run import DryRunTask
 from federated._site.folder import Folder
 from federated._site.gate import Gate
 from federated._site.validation import Turn
@@ -69,9 +70,9 @@ def test_unmasked_score_bins_have_five_rows(tmp_path, kind, first, classes, curv
         files["FED_TASK"].write_text(json.dumps(document))
         turn = Turn(settings_with(share=SHARES, compare=False), Folder(tmp_path), recipe, reading, files)
         turn.check()
-        task = SimpleNamespace(data=turn.examples())
+        task = DryRunTask(turn.examples(), {})
         turn.evaluation(lambda *_: {"loss": 1})(net, task)
-        sizes = bin_sizes(task._sums, classes)
+        sizes = bin_sizes(state_of(task).sums, classes)
         assert sum(sizes) == curves * len(task.data.held_out) and len(sizes) > curves
         assert (min(sizes) == 1) if masking == "masked" else (min(sizes) >= 5), masking
 

@@ -469,5 +469,5 @@ def test_certificates(issuer: str, is_trusted: bool, tmp_path: Path, monkeypatch
                 site.connection.open()
         server.shutdown()
     assert snapshot(site.folder.path) == before
-    bundle = site.connection.island("north")._options["ca_file"].read_text()
+    bundle = site.connection.island("north").options["ca_file"].read_text()
     assert [(tmp_path / f"{name}.pem").read_text() in bundle for name in ("private", "public", "proxy")] == [True] * 3

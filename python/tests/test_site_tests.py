@@ -16,6 +16,7 @@ from test_recipe_algorithms import COLUMNS, INPUTS
 
 from federated import FederatedError
 from federated._client.invitations import create_invitation
+from federated._island.task_state import TaskState
 from federated._site import dataset, score_sums, testset
 from federated._site.data import SiteData
 from federated._site.folder import Folder
@@ -179,12 +180,12 @@ def turn_for(folder, settings, reading, recipe=None, **document):
 def test_a_masked_island_without_scores_hides_those_of_the_others(tmp_path):
     settings = as_agreed(settings_with(training={"recipe": "chat", "base": {"name": "base"}}, share=SHARES))
     turn = turn_for(tmp_path, settings, None, config={"secagg_metrics": "masked"})
-    turn.add_scores(task := SimpleNamespace(_sums={"100": 1}, _scores=None), score=None)
+    turn.add_scores(state := TaskState(sums={"100": 1}), score=None)
     hidden = {*score_sums.MOMENT_SLOTS, score_sums.WINS, score_sums.LOSSES, *range(105, score_sums.SLOT_COUNT)}
     hidden |= {21, 31, 32, *range(40, 44), *range(50, 55)}
-    assert task._sums.keys() == {"100", *map(str, hidden)} and len(set(task._sums.values())) > 300
+    assert state.sums.keys() == {"100", *map(str, hidden)} and len(set(state.sums.values())) > 300
     # Sums of ROUGE-L have fractional parts.
-    assert sum(task._sums[str(slot)] % 1 > 0 for slot in score_sums.MOMENT_SLOTS) > 8
+    assert sum(state.sums[str(slot)] % 1 > 0 for slot in score_sums.MOMENT_SLOTS) > 8
 
 
 def test_sums_name_only_published_paths():

@@ -20,8 +20,10 @@ from terminal import on_a_terminal
 import federated
 from federated import _commands as commands
 from federated._client.validation import Validation
+from federated._island.task import state_of
 from federated._read.split import fold_of
 from federated._site import dataset
+from federated._site.consent.dry_run import DryRunTask
 from federated._site.folder import Folder
 from federated._site.gate import Gate
 from federated._site.settings import SHARES
@@ -216,9 +218,9 @@ def ask(tmp_path):
         # As in fed, the gate sees the task before the trainer does, and then its result.
         release(message={})
         (turn := Turn(settings, Folder(tmp_path), recipe, reading, files)).check()
-        task = SimpleNamespace(data=turn.examples(), _sums=None)
+        task = DryRunTask(turn.examples(), {})
         metrics = turn.evaluation(lambda *_: {"loss": loss})(recipe.build(), task)
-        sent = release(message={"evaluation": metrics, "sums": task._sums})["message"]
+        sent = release(message={"evaluation": metrics, "sums": state_of(task).sums})["message"]
         return sent["evaluation"], sent.get("sums")
 
     return run

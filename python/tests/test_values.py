@@ -83,6 +83,6 @@ def test_no_samples(data: Any, words: str) -> None:
 
 def test_options_of_an_island() -> None:
     island = Island(np.int64(7), heartbeat=np.float32(0.5), state_dir=Path("/x"), env={"PGPORT": 5433})  # type: ignore[arg-type]
-    arguments = island._arguments("w", 3)
+    arguments = island._inner.arguments("w", 3)
     assert arguments[2:4] == ["--host-id", "7"] and arguments[-4:] == ["--heartbeat", "0.5", "--state-dir", "/x"]
-    assert island._env["PGPORT"] == "5433"
+    assert island._inner.env["PGPORT"] == "5433"

@@ -15,6 +15,8 @@ import numpy as np
 
 from .._island.models.model import Arrays, Model
 from .._island.models.rates import decayed_rate, schedule_in, scheduled_rate
+from .._island.task import BaseTask
+from .._island.task_state import TaskState
 from .._util.statistics import Array
 from .._util.statistics.means import numbered
 from ..errors import FederatedError
@@ -37,7 +39,7 @@ DEFAULTS = {"local_epochs": 1, "learning_rate": 0.01, "batch_size": 32, "hyperpa
 
 
 @dataclass
-class LocalTask:
+class LocalTask(BaseTask):
     """A task that no coordinator has sent."""
 
     data: Any
@@ -48,9 +50,10 @@ class LocalTask:
     host_id: str
     folder: Path
     trains = True
-    _has_term = False
-    _stays_at_site = True
     correction: Arrays = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        self._state = TaskState(stays_at_site=True)
 
     def __getattr__(self, name: str) -> Any:
         config = self.__dict__.get("config", {})

@@ -1,4 +1,4 @@
-"""An Island: data that stays where it is, and a model that is trained on it."""
+"""The public class `Island`, and the runner behind it, which sites and simulations use too."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ from .conversation import Conversation
 from .models import adapt
 from .worker import Evaluate, Train, Worker, say
 
-__all__ = ["Evaluate", "Island", "Train", "Worker"]
+__all__ = ["Evaluate", "Island", "IslandRunner", "Train", "Worker"]
 
-# Options that say where the server is.
+# The options that select the coordinator.
 CONNECTION = ("dsn", "url", "token_file", "ca_file", "insecure")
 
 
@@ -49,29 +49,7 @@ class Island:
         **options: str | float | bool | Path | None,
     ) -> None:
         self.host_id = str(host_id)
-        self._options = {"url": url, **options}
-        self._env = {**os.environ, **{name: str(plain(value)) for name, value in (env or {}).items()}}
-        if dsn is not None:
-            self._options["dsn"], secret = program.without_password(dsn)
-            self._env.update(secret)
-
-    def _arguments(self, workload: str, samples: int | None = None) -> list[str]:
-        """The command line of fed."""
-        # A group's samples are in its members file. fed takes whatever follows the last colon for a count.
-        accepted = workload if samples is None and ":" not in workload else f"{workload}:{samples or 1}"
-        arguments = ["island", "run", "--host-id", self.host_id, "--accept", accepted]
-        # What the host has accepted for other programs is theirs.
-        arguments += ["--only", workload]
-        return arguments + flags(self._options)
-
-    def _fetch(self, workload: str, path: Path, version: int | None = None, member: str | None = None) -> None:
-        """Writes the workload's file, with what does not travel in rounds."""
-        chosen = {"version": version, **{name: self._options.get(name) for name in CONNECTION}}
-        if chosen["url"] is None and chosen["dsn"] is None:
-            # An Island does not use the saved login.
-            chosen["dsn"] = ""
-        env = self._env if member is None else {**self._env, "FED_MEMBER": member}
-        program.run("model", "export", workload, str(path), *flags(chosen), env=env)
+        self._inner = IslandRunner(self.host_id, dsn=dsn, url=url, env=env, **options)
 
     def run(
         self,
@@ -100,6 +78,57 @@ class Island:
             until_done: Return after one session.
             on_event: Called with a dict for each event that `fed` reports. By default events are printed.
         """
+        self._inner.run(workload, net, train, samples, evaluate, until_done, on_event or show_event)
+
+
+class IslandRunner:
+    """Holds the options and the environment of an Island's fed, and starts it."""
+
+    def __init__(
+        self,
+        host_id: str,
+        *,
+        dsn: str | None = None,
+        url: str | None = None,
+        env: Mapping[str, object] | None = None,
+        **options: str | float | bool | Path | None,
+    ) -> None:
+        self.host_id = host_id
+        self.options = {"url": url, **options}
+        self.env = {**os.environ, **{name: str(plain(value)) for name, value in (env or {}).items()}}
+        if dsn is not None:
+            self.options["dsn"], secret = program.without_password(dsn)
+            self.env.update(secret)
+
+    def arguments(self, workload: str, samples: int | None = None) -> list[str]:
+        """Return the arguments of fed."""
+        # A group's samples are in its members file. fed takes whatever follows the last colon for a count.
+        accepted = workload if samples is None and ":" not in workload else f"{workload}:{samples or 1}"
+        arguments = ["island", "run", "--host-id", self.host_id, "--accept", accepted]
+        # Other programs may serve the other workloads that this Island has accepted.
+        arguments += ["--only", workload]
+        return arguments + flags(self.options)
+
+    def fetch(self, workload: str, path: Path, version: int | None = None, member: str | None = None) -> None:
+        """Download the workload's whole file, which also has the tensors that no round sends."""
+        chosen = {"version": version, **{name: self.options.get(name) for name in CONNECTION}}
+        if chosen["url"] is None and chosen["dsn"] is None:
+            # An Island does not use the saved login.
+            chosen["dsn"] = ""
+        env = self.env if member is None else {**self.env, "FED_MEMBER": member}
+        program.run("model", "export", workload, str(path), *flags(chosen), env=env)
+
+    def run(
+        self,
+        workload: str,
+        net: Any,
+        train: Train | None,
+        samples: Any,
+        evaluate: Evaluate | None,
+        until_done: bool,
+        on_event: Callable[[dict[str, Any]], None],
+    ) -> None:
+        """Perform the workload's tasks with a user's model and functions, as `Island.run()` describes it."""
         model = adapt(net)
         # With its own train(), a program also coordinates its own processes.
         is_distributed = train is None and model.processes > 1
@@ -110,9 +139,9 @@ class Island:
         if samples is None:
             raise FederatedError("run() needs samples=, either the training data or the number of samples")
         worker = Worker(self.host_id, model, train, evaluate or model.evaluate, samples)
-        arguments = self._arguments(workload, worker.samples) + (["--exit-when-done"] if until_done else [])
-        worker.fetch = partial(self._fetch, workload)
-        start_fed = partial(Conversation, arguments, self._env, on_event or show_event)
+        arguments = self.arguments(workload, worker.samples) + (["--exit-when-done"] if until_done else [])
+        worker.fetch = partial(self.fetch, workload)
+        start_fed = partial(Conversation, arguments, self.env, on_event)
         if is_distributed:
             from .distributed import DistributedWorker
 
@@ -122,7 +151,7 @@ class Island:
 
 
 def flags(options: Mapping[str, Any]) -> list[str]:
-    """As fed has them on its command line."""
+    """Return keyword arguments as options of fed."""
     found = []
     for name, value in options.items():
         if value is not None and value is not False:
@@ -133,7 +162,7 @@ def flags(options: Mapping[str, Any]) -> list[str]:
 
 
 def show_event(event: dict[str, Any]) -> None:
-    """What fed has to say."""
+    """Print an event of fed."""
     say(f"fed: {event.get('message', event)}")
 
 

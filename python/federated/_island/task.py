@@ -1,36 +1,26 @@
-"""The task that a session gives an Island in each round."""
+"""The task that a session gives an Island in each round, and the adapter through which recipes read any task."""
 
 from __future__ import annotations
 
-import contextlib
-import json
 import math
-import shutil
 import warnings
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from safetensors.numpy import load_file
-
-from ..errors import FederatedError, ModelError
-from .models.model import Arrays, Model
-
-
-class Config(dict[str, Any]):
-    """A session's config. It notices a trainer that reads proximal_mu in order to add the term itself."""
-
-    was_mu_read = False
-
-    def __getitem__(self, key: str) -> Any:
-        self.was_mu_read |= key == "proximal_mu"
-        return super().__getitem__(key)
-
-    def get(self, key: str, default: Any = None) -> Any:
-        return self[key] if key in self else default
+from ..errors import FederatedError
+from .models.model import Arrays
+from .task_state import Assignment, TaskState
 
 
-class Task:
+class BaseTask:
+    """The base of `Task`, and of the tasks that a site sets itself. `state_of()` returns the state of each."""
+
+    _state: TaskState
+
+
+class Task(BaseTask):
     """One round of work for an Island, as passed to `train(net, task)` and `evaluate(net, task)`.
 
     Every key of the session's config and of its `hyperparameters` is also an attribute, such as `task.learning_rate`.
@@ -51,47 +41,22 @@ class Task:
         document: The complete task, as the coordinator sent it.
     """
 
-    # Without this attribute, a hyperparameter of the same name would let a session turn off redaction.
-    _stays_at_site = False
+    _state: Assignment
 
-    def __init__(
-        self, files: Mapping[str, str], model: Model, received: Arrays, data: Any, report: Callable[..., None]
-    ) -> None:
-        self.document: dict[str, Any] = json.loads(Path(files["FED_TASK"]).read_text())
-        self._config = Config(self.document["config"])
-        self.config: dict[str, Any] = self._config
-        self.host_id = files["FED_HOST_ID"]
-        self.session = files["FED_SESSION"]
-        self.round = int(files["FED_ROUND"])
+    def __init__(self, assignment: Assignment, data: Any, report: Callable[[Task, Mapping[str, float]], None]) -> None:
+        self._state, self._report = assignment, report
+        self.document = assignment.document
+        self.config: dict[str, Any] = assignment.config
+        self.host_id = assignment.files["FED_HOST_ID"]
+        self.session = assignment.files["FED_SESSION"]
+        self.round = int(assignment.files["FED_ROUND"])
         self.total_rounds = int(self.document.get("total_rounds", self.round))
         self.workload: str = self.document.get("workload", "")
-        self.trains: bool = self.document["kind"] == "train"
-        self._evaluates: bool = self.document.get("evaluate", True)
-        self.active: list[str] = self.document.get("active") or sorted(received)
+        self.trains = assignment.trains
+        self.active: list[str] = self.document.get("active") or sorted(assignment.received)
         self.record_privacy: dict[str, Any] | None = self.document.get("record_privacy")
-        self.received = received
+        self.received = assignment.received
         self.data = data
-        self._logged: dict[str, float] = {}
-        self._confirmed: dict[str, Any] = {}
-        self._holds: dict[str, int | bool] = {}
-        self._sums: dict[str, float] | None = None
-        self._scores: dict[str, float] | None = None
-        # The file in which a built-in recipe keeps the round across a restart of its site.
-        self._checkpoint: Path | None = None
-        self._state = Path(files["FED_STATE"])
-        self._next = Path(files["FED_STATE_NEXT"]) if "FED_STATE_NEXT" in files else None
-        self._model = model
-        self._report = report
-        self._correction: Arrays = load_file(files["FED_CORRECTION"]) if "FED_CORRECTION" in files else {}
-        mu = self.document["config"].get("proximal_mu", 0)
-        self._has_term = self.trains and (mu > 0 or bool(self._correction))
-        self._is_scaffold = bool(self._correction) and self.config.get("server_optimizer") == "scaffold"
-        # Whether train() has requested the proximal term or the correction.
-        self._heeds_term = False
-        if self._has_term:
-            # Save the weights before the first step, because train() may call proximal() only later.
-            with contextlib.suppress(ModelError):
-                model.remember(self._correction)
 
     def __getattr__(self, name: str) -> Any:
         config = self.__dict__.get("config", {})
@@ -109,40 +74,20 @@ class Task:
         Args:
             net: The model that was passed to `train()`. Optional.
         """
-        self._heeds_term = True
-        if not self._has_term:
-            return 0.0
-        if net is not None and net is not self._model.target:
-            raise FederatedError("task.proximal() must be called with the model that was passed to train()")
-        return self._model.pull(self.config.get("proximal_mu", 0))
+        return self._state.proximal(net, self.config)
 
     @property
     def correction(self) -> Arrays:
         """The gradient correction of SCAFFOLD or FedDyn, by tensor name. Empty for other algorithms."""
-        self._heeds_term = True
-        return self._correction
-
-    def _require_algorithm(self) -> None:
-        """Raise if train() did not follow the session's algorithm, so that its update is not sent."""
-        if self._has_term and not self._heeds_term and not self._config.was_mu_read:
-            raise FederatedError(
-                "the session's algorithm needs a proximal term, but train() did not use it."
-                " Add task.proximal() to the loss, or start the session with the algorithm fed_avg"
-            )
-        # SCAFFOLD takes the mean gradient to be -update / (steps * rate).
-        if self._is_scaffold and (used := self._model.deviation_from_sgd(self.learning_rate)):
-            raise FederatedError(
-                f"SCAFFOLD needs plain SGD at the session's learning rate, {self.learning_rate:g}, but this round used"
-                f' {used}. Use SGD at that rate (for a Trainer, set optim="sgd" and learning_rate), or start the'
-                " session with the algorithm fed_prox"
-            )
+        self._state.heeds_term = True
+        return self._state.correction
 
     def confirm_record_privacy(self) -> None:
         """State that this task was done with the mechanism in `task.record_privacy`.
 
         Under record-level privacy, nothing is sent without this call. Built-in recipes make it themselves.
         """
-        self._confirmed = {"record_privacy": self.document["record_privacy"]}
+        self._state.confirmed = {"record_privacy": self.document["record_privacy"]}
 
     def log(self, **metrics: float) -> None:
         """Show training metrics during the round. The last value of each is sent with the update.
@@ -151,17 +96,48 @@ class Task:
             **metrics: Numbers or scalar tensors, such as `loss=0.3`.
         """
         metrics = {name: number_of(name, value, "task.log") for name, value in metrics.items()}
-        self._logged.update({name: value for name, value in metrics.items() if math.isfinite(value)})
+        self._state.logged.update({name: value for name, value in metrics.items() if math.isfinite(value)})
         self._report(self, metrics)
 
     @property
     def directory(self) -> Path:
         """A folder that persists across a session's rounds. Changes are kept if the update is accepted."""
-        if self._next is None:
-            return self._state
-        if not any(self._next.iterdir()):
-            shutil.copytree(self._state, self._next, dirs_exist_ok=True)
-        return self._next
+        return self._state.directory()
+
+
+@dataclass(frozen=True)
+class TaskView:
+    """Holds the attributes that not every task has. A recipe also gets local tasks, and a program's own objects."""
+
+    config: Mapping[str, Any]
+    document: Mapping[str, Any]
+    host_id: str
+    seed: int | None
+    total_rounds: float
+    received: Collection[str]
+    active: Collection[str]
+    is_validation: bool
+    state: TaskState
+
+
+def view_of(task: object) -> TaskView:
+    """Read any task as it is now. A trainer may replace its `config`, so a view is not kept."""
+    return TaskView(
+        config=getattr(task, "config", {}),
+        document=getattr(task, "document", {}),
+        host_id=getattr(task, "host_id", ""),
+        seed=getattr(task, "seed", None),
+        total_rounds=getattr(task, "total_rounds", math.inf),
+        received=getattr(task, "received", ()),
+        active=getattr(task, "active", ()),
+        is_validation=bool(getattr(task, "validation", None)),
+        state=state_of(task),
+    )
+
+
+def state_of(task: object) -> TaskState:
+    """Return the state behind a task. A program's own object gets the defaults, and keeps no change."""
+    return task._state if isinstance(task, BaseTask) else TaskState()
 
 
 def number(value: Any) -> float:
@@ -200,5 +176,4 @@ def numbers(metrics: object, function: Callable[..., Any], also_infinite: bool =
 
 def declare_content(task: Task, name: str, smallest_cell: int | None = None) -> None:
     """Tell fed's gate what the update holds besides weights. The tasks of local training send nothing."""
-    if isinstance(task, Task):
-        task._holds[name] = True if smallest_cell is None else smallest_cell
+    state_of(task).holds[name] = True if smallest_cell is None else smallest_cell

@@ -28,6 +28,7 @@ from ..errors import ModelError
 from .conversation import TAKEN_BACK, Cancelled, Conversation
 from .models.model import Arrays, Model, some
 from .task import Task, numbers
+from .task_state import Assignment
 
 type Train = Callable[[Any, Task], Any]
 type Evaluate = Callable[..., Any]
@@ -136,7 +137,8 @@ class Worker:
         received = load_file(files["FED_MODEL"])
         self.complete(files, received)
         self.model.load(received)
-        task = Task(files, self.model, received, self.data, self.report)
+        assignment = Assignment(files, self.model, received)
+        task = Task(assignment, self.data, self.report)
         if self.model.rank is not None and task.config.get("aggregation") != "product_mean":
             raise ModelError(
                 f"the local adapter's rank ({self.model.rank}) is lower than the workload's rank;"
@@ -144,34 +146,35 @@ class Worker:
             )
         self.prepare(task)
         result: dict[str, Any] = {}
-        if self.evaluate is not None and task._evaluates:
+        if self.evaluate is not None and assignment.evaluates:
             result["evaluation"] = self.evaluation(self.evaluate, task)
         if task.trains:
-            self.model.begin_training()
-            self.model.rest(set(received) - set(task.active))
-            with self.model.counting_steps() as steps:
-                metrics = self.train(self.model.target, task)
-            task._require_algorithm()
-            # Some return the model itself, as they are used to.
-            returned = {} if metrics is self.model.target else numbers(metrics, self.train)
-            # FedNova and SCAFFOLD ask for them.
-            counted = {"local_steps": len(steps)} if steps else {}
-            if self.model.rank is not None:
-                counted["lora_rank"] = self.model.rank
-            result["training"] = {**counted, **task._logged, **returned}
+            result["training"] = self.training(task, assignment)
             self.write_update(received, files["FED_UPDATE"])
-        if task._holds:
-            result["fed_holds"] = task._holds
-        if task._sums:
-            result["sums"] = task._sums
-        if task._scores:
-            result["scores"] = task._scores
+        result |= assignment.attachments()
         if self.model.batch_size:
             result["batch_size"] = self.model.batch_size
         if self.rows_digest:
             result["rows_digest"] = self.rows_digest
         result["num_samples"] = self.model.used or self.samples
-        Path(files["FED_RESULT"]).write_text(json.dumps(result | task._confirmed))
+        Path(files["FED_RESULT"]).write_text(json.dumps(result | assignment.confirmed))
+
+    def training(self, task: Task, assignment: Assignment) -> dict[str, float]:
+        """Train the model in place, and return the round's metrics."""
+        self.model.begin_training()
+        self.model.rest(set(assignment.received) - set(task.active))
+        with self.model.counting_steps() as steps:
+            metrics = self.train(self.model.target, task)
+        assignment.require_term()
+        if assignment.is_scaffold:
+            assignment.require_sgd(task.learning_rate)
+        # Many training functions return the model itself.
+        returned = {} if metrics is self.model.target else numbers(metrics, self.train)
+        # FedNova and SCAFFOLD need the number of steps.
+        counted = {"local_steps": len(steps)} if steps else {}
+        if self.model.rank is not None:
+            counted["lora_rank"] = self.model.rank
+        return {**counted, **assignment.logged, **returned}
 
     def evaluation(self, evaluate: Evaluate, task: Task) -> dict[str, float]:
         given = [task] if takes_task(evaluate) else []

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from .._client.connections.coordinator import OVER, Coordinator
-from .._island.task import Task
+from .._island.task import Task, state_of
 from .._island.worker import Train
 from .._version import VERSION
 from .dataset import Reading, file_digest
@@ -39,7 +39,7 @@ def resumable(train: Train, settings: Settings, folder: Folder, reading: Reading
         key = json.dumps(
             [VERSION, task.session, task.round, task.config, task.active, inputs, examples], sort_keys=True
         )
-        task._checkpoint = folder.checkpoint / hashlib.sha256(key.encode()).hexdigest()
+        state_of(task).checkpoint = folder.checkpoint / hashlib.sha256(key.encode()).hexdigest()
         return train(net, task)
 
     return train_with_checkpoint

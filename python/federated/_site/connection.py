@@ -26,7 +26,7 @@ from .folder import Folder, read_json, write_file, write_json
 from .invitation import connect_as_invited, connect_unverified, fetch_invitation, tls_context
 
 if TYPE_CHECKING:
-    from .._island.island import Island
+    from .._island.island import IslandRunner
 
 # Where distributions keep their CAs, for a Python that was built for another one.
 SYSTEM_CAS = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem")
@@ -108,16 +108,18 @@ class Connection:
                 token = fetch_invitation(self.url, code, cas)["invite"]
             yield Web(self.url, token, bundle.name if cas else None, context=tls_context(cas))
 
-    def island(self, host_id: str, **options: Any) -> Island:
+    def island(self, host_id: str, **options: Any) -> IslandRunner:
         """Return an Island that uses this connection. `options` are those of fed island run."""
         # fed status should not wait for numpy.
-        from .._island.island import Island
+        from .._island.island import IslandRunner
 
         if not trial.is_trial(self.url):
-            return Island(host_id, url=self.url, token_file=self.folder.token, ca_file=self.save_ca_bundle(), **options)
+            return IslandRunner(
+                host_id, url=self.url, token_file=self.folder.token, ca_file=self.save_ca_bundle(), **options
+            )
         login = read_json(self.folder.login)
-        island = Island(host_id, dsn=trial.conninfo(self.url, **login), **options)
-        island._env = {**trial.without_libpq_variables(island._env), "PGPASSWORD": login["password"]}
+        island = IslandRunner(host_id, dsn=trial.conninfo(self.url, **login), **options)
+        island.env = {**trial.without_libpq_variables(island.env), "PGPASSWORD": login["password"]}
         return island
 
     def redeem(self, invitation: Mapping[str, Any], code: str, ca: str | None, capabilities: Mapping[str, Any]) -> None:

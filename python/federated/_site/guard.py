@@ -22,7 +22,7 @@ import torch
 from .._evaluate.memorisation.probes import Probe
 from .._evaluate.memorisation.recital import RecitalTest, memorised, packed_tokens
 from .._evaluate.protection import Protection
-from .._island.task import Task
+from .._island.task import Task, state_of
 from .._island.worker import Declined, Train
 from .._util.text import say
 from ..recipes.chat.recipe import Chat
@@ -113,16 +113,16 @@ class RecitalGuard:
         self.report(KNOWN, net, self.test.losses(net, [probe for probe in probes if probe.is_identifier]))
         self.train_and_check(net, task, [probe for probe in probes if not probe.is_identifier], set(own))
         # The steps of all attempts would mislead FedNova, and tell the coordinator of the repeats.
-        task._logged["local_steps"] = step_count(task)
+        state_of(task).logged["local_steps"] = step_count(task)
 
     def train_and_check(self, net: Any, task: Task, probes: list[Probe], own: set[Probe]) -> None:
-        received, reached = snapshot(net), set[Probe]()
+        received, reached, state = snapshot(net), set[Probe](), state_of(task)
         for _ in range(1 + MAX_REPEATS):
             self.recipe._redactor.hide(hidden := strings_of(self.member.folder, MASKED))
             restore(received)
-            if file := getattr(task, "_checkpoint", None):
+            if file := state.checkpoint:
                 # An attempt must not continue an earlier one, which has learned the strings that are now hidden.
-                task._checkpoint = file.with_suffix(f".{zlib.crc32(ascii(sorted(hidden)).encode())}")
+                state.checkpoint = file.with_suffix(f".{zlib.crc32(ascii(sorted(hidden)).encode())}")
             self.recipe.train(net, task)
             losses = self.test.losses(net, probes)
             reached |= {probe for probe, loss in losses.items() if loss <= probe.limit}

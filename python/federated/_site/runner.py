@@ -21,7 +21,7 @@ from typing import Any, NoReturn
 from .._client.connections.coordinator import Coordinator
 from .._client.connections.trial import LoginRefused
 from .._island.conversation import TAKEN_BACK, Conversation
-from .._island.island import Island
+from .._island.island import IslandRunner
 from .._island.worker import Declined
 from .._util.signals import resending_lost
 from .._util.text import WARNING_FILTER, one_line, print_wrapped, say, shell_words
@@ -112,7 +112,7 @@ def running(data: SiteData) -> Iterator[None]:
         yield
 
 
-def island_of(site: Site, gate: Gate, member_options: Mapping[str, Any]) -> Island:
+def island_of(site: Site, gate: Gate, member_options: Mapping[str, Any]) -> IslandRunner:
     """Return an Island whose fed enforces the site's terms."""
     files = {"state_dir": site.folder.fed_state, "trust": site.folder.trust}
     terms = {"policy": gate.write_policy(site.folder), "dp_sgd": gate.dp_sgd_unit}
@@ -235,10 +235,10 @@ class CheckedTasks(Conversation):
         self.start_fed()
 
     def start_fed(self) -> None:
-        super().__init__(self.fed_arguments(), self.island._env, self.on_fed_event)
+        super().__init__(self.fed_arguments(), self.island.env, self.on_fed_event)
 
     def fed_arguments(self) -> list[str]:
-        return self.island._arguments(self.site.settings.workload, self.data.declared_samples)
+        return self.island.arguments(self.site.settings.workload, self.data.declared_samples)
 
     def serve(self) -> None:
         try:
@@ -353,7 +353,7 @@ class CheckedTasks(Conversation):
             self.update_status(problem=one_line(f"tasks are declined: {error}"))
             return False
         member = None if task["FED_HOST_ID"] == self.site.host_id else task["FED_HOST_ID"]
-        self.worker.fetch = partial(self.island._fetch, self.site.settings.workload, member=member)
+        self.worker.fetch = partial(self.island.fetch, self.site.settings.workload, member=member)
         self.update_status(state=State.TRAINING, problem=None, last_member=member)
         return True
 

@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, Any, cast
 
 import numpy as np
 
-from .._island.task import Task, numbers
+from .._island.task import Task, numbers, state_of
+from .._island.task_state import TaskState
 from .._island.worker import Declined, Evaluate
 from .._util.text import say
 from ..recipes.protocol import ExactFit
@@ -136,9 +137,10 @@ class Turn:
             if not self.validates and not wants_sums and not self.has_old_split and not is_waiting:
                 return evaluate(net, task)
             answer = (self.answer_once if self.validates else self.answer)(evaluate, net, task)
-            task._sums = answer.get("sums" if self.is_masked else "merged_sums") if wants_sums else None
-            if task._sums and self.has_room_for_scores:
-                self.add_scores(task, score)
+            state = state_of(task)
+            state.sums = answer.get("sums" if self.is_masked else "merged_sums") if wants_sums else None
+            if state.sums and self.has_room_for_scores:
+                self.add_scores(state, score)
             return answer["metrics"]
 
         return None if (self.fold or isinstance(self.recipe, ExactFit)) and self.trains else evaluate_with_sums
@@ -148,13 +150,13 @@ class Turn:
         is_final = not self.trains and not self.validates
         return is_final and has_only_loss_sums(self.settings) and self.document.get("sum_slots") == SLOT_COUNT
 
-    def add_scores(self, task: Task, score: Score) -> None:
+    def add_scores(self, state: TaskState, score: Score) -> None:
         """Score the answers if the task asks for it. If the gate releases the scores, they replace the decoys."""
         if type(rival := self.document.get("score_against")) is int and not self.has_old_split:
-            task._scores = score(rival)
+            state.scores = score(rival)
         if self.is_masked:
-            task._sums = {**decoys(), **(task._sums or {})}
-            task._scores = task._scores and dict.fromkeys(decoys(), 0) | task._scores
+            state.sums = {**decoys(), **(state.sums or {})}
+            state.scores = state.scores and dict.fromkeys(decoys(), 0) | state.scores
 
     def answer(self, evaluate: Evaluate, net: Any, task: Task) -> dict[str, Any]:
         from ..recipes.sums import header, sums_of

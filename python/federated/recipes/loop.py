@@ -15,7 +15,7 @@ from .._bases.memory import free_memory, is_out_of_memory
 from .._compute.graphs import release_graphs
 from .._compute.memory import MemoryBudget
 from .._island.models.modules import report_step
-from .._island.task import Task
+from .._island.task import Task, state_of, view_of
 from .._read.cells import Array
 from .._read.split import ExampleArray, take
 from .._util.progress import progress
@@ -72,15 +72,15 @@ def is_exact_mean(task: Task) -> bool:
 
 def round_seed(task: Task) -> int:
     """Another seed for each Island and round, derived from the session's."""
-    seed = getattr(task, "seed", None)
-    if seed is None:
+    view = view_of(task)
+    if view.seed is None:
         return int(torch.randint(2**32, ()))
-    return zlib.crc32(f"{seed} {getattr(task, 'host_id', '')} {task.round}".encode())
+    return zlib.crc32(f"{view.seed} {view.host_id} {task.round}".encode())
 
 
 def local_steps(task: Task) -> int | None:
     # As an attribute, the name could also be that of a user's hyperparameter.
-    return getattr(task, "config", {}).get("local_steps")
+    return view_of(task).config.get("local_steps")
 
 
 def step_count(task: Task) -> int:
@@ -102,7 +102,8 @@ def continued_batches(task: Task, count: int) -> Iterator[Array]:
     keeps its order: a stretch across two different orders could use an example more often than --max-epochs allows.
     """
     size, total = min(task.batch_size, count), step_count(task)
-    seed = zlib.crc32(f"{getattr(task, 'seed', 0)} {getattr(task, 'host_id', '')}".encode())
+    view = view_of(task)
+    seed = zlib.crc32(f"{view.seed or 0} {view.host_id}".encode())
     position = max(0, task.round - 1) * total * size % count
     cycle = np.roll(np.random.default_rng([seed, 0]).permutation(count), -position)
     generator = np.random.default_rng([seed, 1, task.round])
@@ -126,7 +127,7 @@ def trained_indexes(task: Task) -> Sequence[int]:
 def steps(task: Task, done: int = 0) -> Iterator[Sequence[Any]]:
     """Yield a round's batches after the first `done`, shuffled by the session's seed, and show the time left."""
     data = task.data.trained
-    label = getattr(task, "_progress_label", f"round {task.round}/{task.total_rounds}")
+    label = state_of(task).progress_label or f"round {task.round}/{task.total_rounds}"
     order = (continued_batches if local_steps(task) else epoch_batches)(task, len(data))
     with progress(label, step_count(task), done, delay=0) as advance:
         for indexes in islice(order, done, None):
@@ -252,7 +253,7 @@ def train_round(recipe: Objective, net: Any, task: Task) -> float:
     with torch.random.fork_rng({parameter.device for parameter in net.parameters() if parameter.is_cuda}):
         # For dropout.
         torch.manual_seed(round_seed(task) + 1)
-        checkpoint = Checkpoint(getattr(task, "_checkpoint", None), net, optimizer)
+        checkpoint = Checkpoint(state_of(task).checkpoint, net, optimizer)
         with checkpoint.resumed():
             loss = take_steps(recipe, net, task, checkpoint, rates)
     optimizer.zero_grad()
@@ -270,7 +271,7 @@ def take_steps(recipe: Objective, net: Any, task: Task, checkpoint: Checkpoint, 
     if done:
         say(f"{task.host_id} continues round {task.round} after step {done:,} of {total:,}.")
         # The saved steps had the term, and there may be no further one.
-        task._heeds_term = True
+        state_of(task).heeds_term = True
     for _step in range(done):
         report_step(parameters)
     recipe._prepare_steps(net, task)

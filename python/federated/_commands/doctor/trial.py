@@ -79,8 +79,7 @@ def run_trial(folder: Path, stored_type: str) -> Outcome:
 
 
 def train(recipe: Recipe, net: Any, config: dict[str, Any]) -> None:
-    task: Any = DryRunTask(Examples(CONVERSATIONS, [], {}), config)
-    task._progress_label = "training a tiny model"
+    task: Any = DryRunTask(Examples(CONVERSATIONS, [], {}), config, progress_label="training a tiny model")
     recipe.train(net, task)
 
 

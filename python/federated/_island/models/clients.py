@@ -20,7 +20,7 @@ from safetensors.numpy import save_file
 
 from ..._util.values import is_a
 from ...errors import FederatedError, ModelError
-from ..task import Task
+from ..task import Task, state_of
 from .arrays import ArrayModel
 from .model import Arrays, Model, require
 
@@ -113,7 +113,8 @@ class FlowerModel(Model):
 
     def fit(self, client: Any, task: Task) -> dict[str, float]:
         """Run one training task on the client."""
-        task._heeds_term = True  # the client receives proximal_mu, and its use of it cannot be observed
+        # The client receives proximal_mu, and its use of it cannot be observed.
+        state_of(task).heeds_term = True
         content, names = self.ask("train", task)
         arrays = next(iter(content.array_records.values()), None)
         if arrays is None:

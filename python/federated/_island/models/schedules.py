@@ -13,7 +13,7 @@ from typing import Any
 import torch
 from transformers import SchedulerType
 
-from ..task import Task
+from ..task import Task, state_of
 from .model import overridden
 from .rates import DEFAULT_RATE, scheduled_rate
 
@@ -107,7 +107,8 @@ def session_arguments(trainer: Any, task: Task) -> dict[str, Any]:
         arguments["warmup_steps"] = 0
     if "learning_rate_schedule" in task.config and trainer.args.lr_scheduler_type != SchedulerType.CONSTANT:
         arguments.update(lr_scheduler_type=SchedulerType.CONSTANT_WITH_WARMUP, lr_scheduler_kwargs={})
-    if task._has_term and task._is_scaffold and trainer.args.optim == "sgd":
+    state = state_of(task)
+    if state.has_term and state.is_scaffold and trainer.args.optim == "sgd":
         # The coordinator and fed both assume one rate for all steps when they derive gradients from the update.
         arguments.update(lr_scheduler_type=SchedulerType.CONSTANT, lr_scheduler_kwargs={}, warmup_steps=0)
     return arguments

@@ -12,7 +12,7 @@ from numpy.typing import NDArray
 from transformers import TrainerCallback
 
 from ...errors import ModelError
-from ..task import Task
+from ..task import Task, state_of
 from .adapters import module_model
 from .batches import SessionBatches
 from .copies import copied
@@ -37,7 +37,7 @@ class BeforeStep(TrainerCallback):
     def on_pre_optimizer_step(self, *_: Any, **objects: Any) -> None:
         if (rate := highest_rate(objects["optimizer"])) is not None:
             self.rates.append(rate)
-        if self.task._has_term:
+        if state_of(self.task).has_term:
             self.task.proximal().backward()
 
 

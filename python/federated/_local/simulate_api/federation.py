@@ -15,7 +15,7 @@ import psycopg
 
 from ..._client.connections.coordinator import open_database, words_of
 from ..._client.creator import Creator
-from ..._island.island import Island, write_members
+from ..._island.island import Island, IslandRunner, write_members
 from ..._util import program
 from ...errors import FederatedError, SessionError
 from ..cluster import Cluster
@@ -97,7 +97,7 @@ class Federation:
         """One site with a fed of its own."""
         return Island(host_id, dsn=self.cluster.dsn(ROLE), env={"FED_MEMBER": host_id}, **options)
 
-    def group(self, workload: str, sites: list[SimulatedSite]) -> Island:
+    def group(self, workload: str, sites: list[SimulatedSite]) -> IslandRunner:
         """Writes the members file of a fed that serves these sites."""
         members: dict[str, dict[str, Any]] = {}
         for site in sites:
@@ -107,7 +107,7 @@ class Federation:
                 members[site.host_id]["identity"] = own.with_suffix(".identity")
         first = self.folders[sites[0].host_id]
         write_members(first.with_suffix(".members"), members)
-        group = Island(
+        group = IslandRunner(
             GROUP,
             dsn=self.cluster.dsn(ROLE),
             members=first.with_suffix(".members"),
@@ -117,13 +117,13 @@ class Federation:
             dp_sgd=self.dp_sgd,
         )
         for site in sites:
-            site.fetch = partial(group._fetch, workload, member=site.host_id)
+            site.fetch = partial(group.fetch, workload, member=site.host_id)
         return group
 
     def command(self, workload: str, sites: list[SimulatedSite]) -> tuple[list[str], dict[str, str]]:
         """Return the arguments and the environment of a fed that serves these sites."""
         group = self.group(workload, sites)
-        return group._arguments(workload), group._env
+        return group.arguments(workload), group.env
 
     def start(self, workload: str, sites: list[SimulatedSite], apart: bool) -> None:
         """One fed serves all sites, unless each has its own process."""

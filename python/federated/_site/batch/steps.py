@@ -58,9 +58,9 @@ class Stepper:
         (member,) = site.members.known()
         island = island_of(site, gate, member_options(site.settings, member))
         # Without --accept, the consent and the samples stay as the last job has stated them.
-        arguments = [*STEP, "--host-id", site.host_id, "--only", site.settings.workload, *flags(island._options)]
+        arguments = [*STEP, "--host-id", site.host_id, "--only", site.settings.workload, *flags(island.options)]
         self.known, self.heard = self.heard, set()
-        conversation = Conversation(arguments, island._env, lambda event: self.on_event(site, event))
+        conversation = Conversation(arguments, island.env, lambda event: self.on_event(site, event))
         conversation.keeps_task, is_waiting = True, False
         try:
             # tasks() would have the round's epsilon charged.

@@ -17,6 +17,8 @@ from ..._bases.widening import storage_type
 from ..._compute.memory import has_checkpointing, transformer_of
 from ..._island.models import Model
 from ..._island.models.adapters import module_model
+from ..._island.task import BaseTask
+from ..._island.task_state import TaskState
 from ..._read.split import ExampleArray
 from ..._util.notes import briefly
 from ..._util.progress import progress
@@ -40,7 +42,7 @@ EVALUATED, QUICKLY_EVALUATED = 4, 2000
 
 
 @dataclass
-class DryRunTask:
+class DryRunTask(BaseTask):
     """The part of a `Task` that a recipe needs."""
 
     data: Examples
@@ -48,8 +50,10 @@ class DryRunTask:
     round: int = 0
     total_rounds: int = 0
     logged: dict[str, float] = field(default_factory=dict)
-    _progress_label = "timing a step"
-    _stays_at_site = True
+    progress_label: str = "timing a step"
+
+    def __post_init__(self) -> None:
+        self._state = TaskState(stays_at_site=True, progress_label=self.progress_label)
 
     def __getattr__(self, name: str) -> Any:
         try:

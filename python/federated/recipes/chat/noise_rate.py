@@ -9,7 +9,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from ..._island.task import Task
+from ..._island.task import Task, view_of
 from ..clipping import total_norm
 from ..privacy import DIVISOR
 
@@ -50,7 +50,7 @@ def sgd_for_noise(
     """
     deviation = mechanism["noise_multiplier"] * mechanism["clip_norm"] / DIVISOR
     # A task under secure aggregation has only a lower bound on the Islands of its round.
-    islands = getattr(task, "document", {}).get("participants") or task.config.get("min_updates", 1)
+    islands = view_of(task).document.get("participants") or task.config.get("min_updates", 1)
     # A continuation goes on with the schedule of its earlier parts, whose noise is already in the weights.
     earlier = task.config.get("dp_record", {}).get("continued", {}).get("paid_rounds", 0)
     rounds = earlier + max(1, task.total_rounds)

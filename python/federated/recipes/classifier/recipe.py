@@ -12,7 +12,7 @@ import torch
 from torch import Tensor
 
 from ..._bases.loading import from_files
-from ..._island.task import Task, declare_content
+from ..._island.task import Task, declare_content, view_of
 from ..._util.progress import tracked
 from ..._util.text import short_list
 from ..loop import is_exact_mean, micro_batches, round_seed, within_memory
@@ -214,5 +214,6 @@ def statistics_factor(task: Task) -> float:
 
 def can_sum(task: Task) -> bool:
     """Whether the statistics would arrive undistorted. If not, the session trains the head without them."""
-    resting = set(getattr(task, "received", ())) - set(getattr(task, "active", ()))
+    view = view_of(task)
+    resting = set(view.received) - set(view.active)
     return is_exact_mean(task) and not any(name.startswith("head.statistics.") for name in resting)

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import math
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, ClassVar
 
 import numpy as np
 
-from ..._island.task import Task, declare_content
+from ..._island.task import Task, declare_content, view_of
 from ..._read import Sheet
 from ..._read.cells import Array
 from ..._read.formats.totals import TOTALS, total_rows
@@ -162,12 +161,12 @@ class Regression(Design, Recipe, ExactFit):
         return +Counter({text_of_cell(value): int((examples.matrix[:, -1] == index).sum()) for index, value in classes})
 
     def train(self, net: Any, task: Task) -> None:
-        groups = task.data.groups
+        groups, view = task.data.groups, view_of(task)
         declare_content(task, "hessian", self.bounds(groups).smallest_cell(task.data.trained.matrix, groups))
-        is_last = task.round >= getattr(task, "total_rounds", math.inf)
-        turn = SiteRound(self, task.data, getattr(task, "host_id", ""), task.round <= 1, is_last)
+        is_last = task.round >= view.total_rounds
+        turn = SiteRound(self, task.data, view.host_id, task.round <= 1, is_last)
         # Validation uses only the pooled model.
-        turn.consents = self._site_context.adjusts and not getattr(task, "validation", None)
+        turn.consents = self._site_context.adjusts and not view.is_validation
         turn.needs_crowd, turn.min_cell = self._site_context.needs_crowd, self._site_context.small_cells[0]
         if (loss := turn.run({name: tensor.numpy() for name, tensor in net.named_buffers()})) is not None:
             task.log(loss=loss)

@@ -12,7 +12,7 @@ import numpy as np
 import torch
 from torch import nn
 
-from ..._island.task import Task
+from ..._island.task import Task, view_of
 from ..._read import Sheet
 from ..._read.hashes import mixed
 from ..._read.split import Examples, require_enough
@@ -213,7 +213,7 @@ class Tabular(TableSchema, Recipe, TableRecipe):
 
     def train(self, net: Any, task: Task) -> None:
         # A local task has no document, and its config is already scaled.
-        given = getattr(task, "document", {}).get("given_keys")
+        given = view_of(task).document.get("given_keys")
         if given is not None:
             task.config = self._scaled_config(task.config, len(task.data.trained), given)
         threads = torch.get_num_threads()

@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from ..._island.task import Task
+from ..._island.task import Task, state_of
 from ..._protect.detectors.identifiers import Detector
 from ..._read import Sheet
 from ..._read.file_sheet import FileSheet
@@ -79,7 +79,7 @@ class TextRecipe(BaseClassifier):
 
     def train(self, net: Any, task: Task) -> None:
         """Train without rare words. DP-SGD does not call this method, and evaluation reads whole texts."""
-        if not self._drops_rare_words or getattr(task, "_stays_at_site", False):
+        if not self._drops_rare_words or state_of(task).stays_at_site:
             return super().train(net, task)
         data = task.data
         inputs = self._redaction(data).inputs
