@@ -30,7 +30,7 @@ from federated._island.models import Arrays, adapt
 from federated._island.worker import Worker
 from federated._local.cluster import Cluster
 
-pytest.register_assert_rewrite("support.guides", "support.site")
+pytest.register_assert_rewrite("support.guides", "support.serving", "support.site")
 os.environ.setdefault("HF_HUB_OFFLINE", "1")
 # Libraries report their use to their makers unless they are asked not to.
 os.environ.update(DO_NOT_TRACK="true", MLFLOW_DISABLE_TELEMETRY="true", FLWR_TELEMETRY_ENABLED="0")

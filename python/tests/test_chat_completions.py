@@ -15,7 +15,7 @@ from chat_bases import TEMPLATES, write_base
 from families import write_family
 from openai.types.chat import ChatCompletion, completion_create_params
 from support.answering import save_model
-from test_model_server import events_of, serve, serving  # noqa: F401 - a fixture
+from support.serving import events_of, serve, serving  # noqa: F401 - a fixture
 
 from federated._compute.generation.choice import perturbed
 from federated._compute.generation.drafts import AnswerDraft, Sampling

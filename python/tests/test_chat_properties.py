@@ -12,7 +12,7 @@ import pytest
 import transformers
 from chat_bases import PROMPT, TURNS, write_base
 from families import FAMILIES, SHAPE, published_tokenizer
-from test_model_server import serving
+from support.serving import serving
 
 import federated
 from federated._bases.loss_mask import IGNORED, Encoder, Unlearnable

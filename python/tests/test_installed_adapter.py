@@ -16,8 +16,8 @@ import transformers
 from chat_bases import TEMPLATES, write_base
 from sites import saved_site
 from support.coordinator import TREE
+from support.serving import Steps, reply_of, same, serving
 from support.waiting import PATIENCE, until
-from test_model_server import Steps, reply_of, same, serving
 
 import federated
 from federated._bases import describe

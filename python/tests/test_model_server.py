@@ -1,7 +1,6 @@
-"""fed model serve gives what predict() gives, to curl and to OpenAI's client, and fed ask answers an open pipe."""
+"""fed model serve gives what predict() gives, to curl and to OpenAI's client."""
 
 import base64
-import csv
 import json
 import os
 import re
@@ -9,15 +8,10 @@ import shlex
 import shutil
 import socket
 import subprocess
-import sys
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import suppress
 from dataclasses import replace
-from functools import partial
 from http.client import HTTPConnection, HTTPResponse
 from pathlib import Path
-from random import Random
-from threading import Semaphore, Thread
 
 import openai
 import pytest
@@ -26,13 +20,23 @@ import test_text
 import torch
 from chat_bases import TEMPLATES, write_base
 from openai.types import Model
-from openai.types.chat import ChatCompletion, ChatCompletionChunk
+from openai.types.chat import ChatCompletion
 from PIL import Image
 from sites import saved_site
 from support.answering import completion, save_model
 from support.coordinator import TREE
+from support.serving import (
+    TEXTS,
+    Steps,
+    command,
+    events_of,
+    reply_of,
+    same,
+    serve,  # noqa: F401 - a fixture
+    serving,
+)
 from support.waiting import PATIENCE, until
-from table_models import COLUMNS, ROW, saved_model
+from table_models import ROW, saved_model
 
 import federated
 from federated._bases.loading import has_native_bf16
@@ -43,68 +47,11 @@ from federated._compute.generation.engine import GenerationEngine
 from federated._model_server import app, connections, guard, models
 from federated._model_server.queries import MAX_BODY_BYTES, MAX_ROWS
 from federated._site.model.install import ModelFile, install, refresh
-from federated._site.model.loading import local_model
 from federated._use.answerer import Answerer
 from federated._use.training_file import training_of, write_training
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
-FED = [sys.executable, "-c", "import sys; sys.modules['torch'] = None; from federated._commands import main; main()"]
-TEXTS = ["Where is my parcel", "Yes", "it left today, Zoë", "No it is"]
 SCHEMA = {"type": "object", "properties": {"name": {"type": "string", "format": "verbatim"}}, "required": ["name"]}
-
-
-class Served:
-    def __init__(self, source, port, guard):
-        self.source, self.port, self.guard = source, port, guard
-        self.arrivals = guard.app.routes[0].endpoint.__self__.scheduler.arrivals
-        self.backend = source.current.backend
-        self.client = openai.OpenAI(base_url=f"http://127.0.0.1:{port}/v1", api_key="unused", max_retries=0)
-
-    def send(self, path, body=None, **headers):
-        connection = HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE)
-        content = body if body is None or isinstance(body, bytes) else json.dumps(body)
-        connection.request("GET" if body is None else "POST", path, content, headers)
-        return connection
-
-    def call(self, path, body=None, **headers):
-        return reply_of(self.send(path, body, **headers))
-
-    def predict(self, rows, **options):
-        status, reply = self.call("/v1/predict", {"rows": rows, **options})
-        assert status == 200, reply
-        return reply["predictions"]
-
-    def chat(self, text, **options):
-        options = {"model": self.source.name, "messages": [{"role": "user", "content": text}], **options}
-        return self.client.chat.completions.create(**options)
-
-
-def reply_of(connection):
-    response = connection.getresponse()
-    reply = response.status, json.load(response)
-    connection.close()
-    return reply
-
-
-@contextmanager
-def serving(name, token=None):
-    with local_model(str(name)) as folder, socket.create_server(("127.0.0.1", 0)) as listener:
-        source = models.ModelSource(str(name), folder)
-        with app.http_server(source, listener, token) as server:
-            served = Served(source, listener.getsockname()[1], server.config.app)
-            (thread := Thread(target=server.run, args=([listener],))).start()
-            try:
-                yield served
-            finally:
-                served.client.close()
-                server.should_exit = True
-                thread.join()
-
-
-@pytest.fixture
-def serve():
-    with ExitStack() as stack:
-        yield lambda *arguments: stack.enter_context(serving(*arguments))
 
 
 @pytest.fixture(scope="module")
@@ -129,36 +76,6 @@ def task_server(task):
         yield served
 
 
-class Steps:
-    """Holds a backend before each step until it is allowed, and records the size of each batch."""
-
-    def __init__(self, backend):
-        self.backend, self.step, self.sizes, self.allowed = backend, backend.step, [], Semaphore(0)
-
-    def __enter__(self):
-        self.backend.step = self.held_step
-        return self
-
-    def held_step(self):
-        self.sizes.append(len(self.backend.batch))
-        self.allowed.acquire()
-        self.step()
-
-    def release(self):
-        self.allowed.release(10_000)
-
-    def __exit__(self, *_):
-        self.release()
-        del self.backend.step
-
-
-def same(rows):
-    """Allow for the rounding of another batch."""
-    return [
-        {key: pytest.approx(one, rel=1e-4) if type(one) is float else one for key, one in row.items()} for row in rows
-    ]
-
-
 def random_classifier(recipe, folder):
     net = recipe.build()
     for weight in (one for one in net.parameters() if one.requires_grad):
@@ -178,91 +95,8 @@ def ask_together(served, bodies):
         return [reply_of(connection)[1]["predictions"] for connection in connections], max(steps.sizes)
 
 
-def test_a_table_gets_the_predictions_of_predict(table, table_server):
-    rows = [ROW, {**ROW, "age": 700}, {**ROW, "ward": None}, {**ROW, "Cost": "\ud83d"}]
-    assert table_server.predict(rows, threshold=0.01) == federated.load(table).predict(rows, 0.01)
-    assert table_server.predict([]) == [] and "must be an object" in table_server.predict([ROW, "text"])[1]["note"]
-
-
-def test_an_omitted_key_is_an_empty_cell(table_server):
-    omitted = {key: ROW[key] for key in ROW if key != "age"}
-    (expected,) = table_server.predict([{**ROW, "age": None}])
-    assert expected["y"] and expected["note"] == "age is missing"
-    for options in ({}, {"allow": ["absent-columns"]}, {"answers": {"age": "years"}}, {"answers": {"age": "none"}}):
-        assert [one["p(yes)"] for one in table_server.predict([omitted], **options)] == [expected["p(yes)"]]
-    assert table_server.predict([ROW, omitted])[1] == expected
-    assert "none of the model's inputs" in table_server.predict([ROW, {"other": 1}])[1]["note"]
-
-
-def test_no_prediction_depends_on_the_other_rows(tmp_path, serve):
-    share = {"name": "share %", "range": [0, 100], "mean": 50, "sd": 20}
-    served, random = serve(saved_model(tmp_path / "risk", columns=[*COLUMNS, share])), Random(0)
-    cells = {
-        "Cost": [120.5, 7, "2.500", "2,5", "2.5", "1,200", "12 EUR", None, 10**400, [1], True],
-        "seen": ["2022-03-04", "03/04/2022", "23/04/2022", "04/23/2022", 44_000, "", None],
-        "share %": [60, 0.6, "0.6", "60%", 0],
-        "ward": ["ICU", "3", "unknown", 3],
-    }
-    plain = {**ROW, "share %": 60}
-    rows = [plain | {name: random.choice(cells[name]) for name in random.sample(list(cells), 2)} for _ in range(150)]
-    rows += [{key.upper(): cell for key, cell in plain.items()}, plain]
-    for options in ({}, {"answers": {"date-order": "month", "decimal": ","}}):
-        together = served.predict(rows, **options)
-        for row, found in zip(rows, together, strict=True):
-            status, reply = served.call("/v1/predict", {"rows": [row], **options})
-            assert (
-                same([found]) == reply["predictions"] if status == 200 else found["note"] == reply["error"]["message"]
-            )
-        assert 50 < sum(one["y"] is not None for one in together) < 150
-
-
-def test_a_sites_formats_settle_only_what_is_ambiguous(tmp_path, serve):
-    served = serve(saved_model(tmp_path / "risk", site_answers={"decimal": ",", "date-order": "day"}))
-    cases = [
-        ({"Cost": "2.500", "seen": "03/04/2022"}, {"Cost": 2500, "seen": "2022-04-03"}),
-        ({"Cost": "2.5", "seen": "04/23/2022"}, {"Cost": 2.5, "seen": "2022-04-23"}),
-    ]
-    written, meant = ([ROW | case[side] for case in cases] for side in (0, 1))
-    assert served.predict(written) == same(served.predict(meant))
-    found = served.predict(written[:1], answers={"date-order": "month"})
-    assert found == same(served.predict([ROW | {"Cost": 2500, "seen": "2022-03-04"}]))
-
-
-def test_rows_that_are_slow_to_read_hold_up_no_other_request(table_server, monkeypatch):
-    backend, allowed, sizes = table_server.backend, Semaphore(0), []
-
-    def held_read(rows, query, read=backend.read):
-        sizes.append(len(rows))
-        allowed.acquire()
-        return read(rows, query)
-
-    monkeypatch.setattr(backend, "read", held_read)
-    slow = table_server.send("/v1/predict", {"rows": [{**ROW, "seen": "03/04/2022"}] * 20})
-    until(lambda: sizes)
-    quick = table_server.send("/v1/predict", {"rows": [ROW, {"age": 50}] * 200})
-    until(table_server.arrivals.qsize)
-    allowed.release(3)
-    assert reply_of(quick)[0] == 200 and sizes[:3] == [1, 1, 400]
-    allowed.release(20)
-    assert reply_of(slow)[0] == 422
-
-
-def test_a_row_that_stops_predict_fails_alone(table, table_server):
-    rows = [ROW, *[{**ROW, "seen": "01/02/2022"}] * 2]
-    with pytest.raises(federated.FederatedError):
-        federated.load(table).predict(rows)
-    good, bad, _ = table_server.predict(rows)
-    assert [good] == table_server.predict([ROW]) and bad["y"] is None and "day or the month" in bad["note"]
-
-
-def test_an_export_is_not_tuned_by_its_name(table, tmp_path, serve):
+def test_an_export_is_not_tuned_by_its_name(table, tmp_path, serve):  # noqa: F811
     assert serve(shutil.copytree(table, tmp_path / "fine-tuned")).call("/health")[1]["tuned"] is False
-
-
-def test_another_request_never_settles_an_ambiguous_date(table_server):
-    bodies = [{"rows": [{**ROW, "seen": day}]} for day in ("25/02/2022", "01/02/2022")] * 20
-    with ThreadPoolExecutor(8) as pool:
-        assert [status for status, _ in pool.map(table_server.call, ["/v1/predict"] * 40, bodies)] == [200, 422] * 20
 
 
 @pytest.mark.parametrize(
@@ -312,7 +146,7 @@ def test_a_connection_without_a_request_is_closed(table_server, monkeypatch, sen
             client.sendall(b"l")
 
 
-def test_without_a_token_only_the_own_user_is_answered(table, table_server, serve):
+def test_without_a_token_only_the_own_user_is_answered(table, table_server, serve):  # noqa: F811
     if os.geteuid() != 0:
         pytest.skip("only root can ask as another user")
 
@@ -333,13 +167,7 @@ def test_a_closed_socket_has_no_owner():
         assert connections.socket_owner(*ends) is None
 
 
-def test_a_table_is_no_chat_model(table_server):
-    with pytest.raises(openai.BadRequestError, match="use POST /v1/predict"):
-        table_server.chat("Hello")
-    assert "use POST /v1/predict" in table_server.call("/v1/embeddings", {})[1]["error"]["message"]
-
-
-def test_a_sites_model_is_followed(tmp_path, monkeypatch, serve, capsys):
+def test_a_sites_model_is_followed(tmp_path, monkeypatch, serve, capsys):  # noqa: F811
     def put_into_use(number, damage=b""):
         folder = saved_model(Path(f"v{number}"), origin={"version": str(number)})
         file = ModelFile(folder / "model.safetensors", "risk", number, "abc")
@@ -382,7 +210,7 @@ def test_a_sites_model_is_followed(tmp_path, monkeypatch, serve, capsys):
     }
 
 
-def test_a_running_request_keeps_its_version(task, tmp_path, serve):
+def test_a_running_request_keeps_its_version(task, tmp_path, serve):  # noqa: F811
     (link := tmp_path / "current").symlink_to(task)
     other = save_model(tmp_path / "other", "label", target="other")
     served = serve(link)
@@ -397,7 +225,7 @@ def test_a_running_request_keeps_its_version(task, tmp_path, serve):
     assert "other" in reply_of(later)[1]["predictions"][0]
 
 
-def test_texts_share_a_batch_but_not_their_thresholds(tmp_path, serve):
+def test_texts_share_a_batch_but_not_their_thresholds(tmp_path, serve):  # noqa: F811
     recipe = test_text.recipe_on(test_text.write_base(tmp_path / "base", "bert"), multi_label=True)
     folder = random_classifier(recipe, tmp_path)
     bodies = [{"rows": TEXTS[:1]}, {"rows": [*TEXTS, ""], "threshold": 0}, {"rows": [{"note": "Yes"}], "threshold": 1}]
@@ -405,7 +233,7 @@ def test_texts_share_a_batch_but_not_their_thresholds(tmp_path, serve):
     assert replies == [same(federated.load(folder).predict(**body)) for body in bodies] and largest == 5
 
 
-def test_images_arrive_as_content_and_never_as_paths(tmp_path, serve):
+def test_images_arrive_as_content_and_never_as_paths(tmp_path, serve):  # noqa: F811
     recipe = test_image.recipe_on(test_image.write_base(tmp_path / "base", "dinov2"))
     folder = random_classifier(recipe, tmp_path)
     files = sorted(test_image.write_images(tmp_path / "scans", 1).glob("*/*"))
@@ -426,7 +254,7 @@ def test_texts_and_objects_can_be_mixed(task_server):
 
 
 @pytest.mark.parametrize("is_continuous", [True, False])
-def test_requests_share_the_batch_of_a_language_model(task, serve, monkeypatch, is_continuous):
+def test_requests_share_the_batch_of_a_language_model(task, serve, monkeypatch, is_continuous):  # noqa: F811
     monkeypatch.setattr(GenerationEngine, "is_continuous", is_continuous)
     bodies = [{"rows": [text], "max_new_tokens": 3 + 2 * at} for at, text in enumerate(reversed(TEXTS))]
     bodies.append({"rows": [{"text": "Yes"}, {"text": ""}, {"text": "x" * 700}], "max_new_tokens": 2})
@@ -435,7 +263,7 @@ def test_requests_share_the_batch_of_a_language_model(task, serve, monkeypatch, 
     assert largest == 4 + is_continuous
 
 
-def test_packed_weights_give_the_answers_of_predict(task, tmp_path, serve, monkeypatch):
+def test_packed_weights_give_the_answers_of_predict(task, tmp_path, serve, monkeypatch):  # noqa: F811
     if not has_native_bf16():
         pytest.skip("this CPU does not compute in bfloat16")
     folder = shutil.copytree(task, tmp_path / "half")
@@ -449,7 +277,7 @@ def test_packed_weights_give_the_answers_of_predict(task, tmp_path, serve, monke
 
 @pytest.mark.parametrize("is_continuous", [True, False])
 @pytest.mark.parametrize("rows", [["x" * 400], ["x" * 100] * 40], ids=["a long prompt", "many rows"])
-def test_a_short_request_ends_before_any_long_answer(task, serve, monkeypatch, is_continuous, rows):
+def test_a_short_request_ends_before_any_long_answer(task, serve, monkeypatch, is_continuous, rows):  # noqa: F811
     monkeypatch.setattr(GenerationEngine, "is_continuous", is_continuous)
     monkeypatch.setattr(cpu_batch, "BATCH_TOKENS", 300)
     monkeypatch.setattr(cpu_batch, "STEP_TOKENS", 64)
@@ -524,15 +352,6 @@ def test_a_failed_step_is_survived_and_logs_no_input(task_server, monkeypatch, c
     assert "ValueError in" in log and "Okafor" not in log
 
 
-def events_of(served, text, **options):
-    body = {"model": served.source.name, "messages": [{"role": "user", "content": text}], "stream": True, **options}
-    connection = served.send("/v1/chat/completions", body)
-    *events, done, _ = connection.getresponse().read().decode().split("\n\n")
-    connection.close()
-    assert done == "data: [DONE]"
-    return [ChatCompletionChunk.model_validate_json(event.removeprefix("data: "), strict=True) for event in events]
-
-
 def test_openai_clients_get_the_answers_of_predict(task, task_server):
     (model,) = task_server.client.models.list()
     assert Model.model_validate(model.to_dict(), strict=True) == task_server.client.models.retrieve("task")
@@ -566,7 +385,7 @@ def test_a_stream_holds_back_what_can_still_change(text, settled):
     assert Ending(None, [], ["### user:"]).settled(text) == settled
 
 
-def test_answers_are_checked_against_the_schema_and_the_input(task, tmp_path, serve, monkeypatch):
+def test_answers_are_checked_against_the_schema_and_the_input(task, tmp_path, serve, monkeypatch):  # noqa: F811
     folder = shutil.copytree(task, tmp_path / "checked")
     training = training_of(folder) | {"answer": {"kind": "json"}}
     training["options"] |= {
@@ -589,7 +408,7 @@ def test_answers_are_checked_against_the_schema_and_the_input(task, tmp_path, se
         served.chat("Mr Okafor", stream=True)
 
 
-def test_a_model_without_a_task_takes_a_conversation(tmp_path, serve):
+def test_a_model_without_a_task_takes_a_conversation(tmp_path, serve):  # noqa: F811
     folder = write_base(tmp_path / "talk", TEMPLATES["turns"][0])
     talk = [
         {"role": role, "content": text}
@@ -600,16 +419,6 @@ def test_a_model_without_a_task_takes_a_conversation(tmp_path, serve):
     assert served.predict([{"messages": talk}], max_new_tokens=8) == [expected]
     talk[0] = {"role": "developer", "content": [{"type": "text", "text": TEXTS[0]}]}
     assert served.chat("", messages=talk, max_tokens=8).choices[0].message.content == expected["answer"]
-
-
-@contextmanager
-def command(*arguments, **options):
-    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-    with subprocess.Popen([*FED, *map(str, arguments)], text=True, **pipes, **options) as process:
-        try:
-            yield process
-        finally:
-            process.kill()
 
 
 def test_curl_with_a_token_and_tls_and_without_pytorch(table, tmp_path):
@@ -699,62 +508,3 @@ def test_the_chosen_device_is_used(task, monkeypatch, capsys):
     monkeypatch.setattr("torch.backends.mps.is_available", lambda: False)
     assert run(["model", "serve", str(task), "--port", "0", "--device", "mps"]) == 1
     assert 'the device "mps" is not available' in capsys.readouterr().err
-
-
-def exchange(process, line):
-    process.stdin.write(line + "\n")
-    process.stdin.flush()
-    return process.stdout.readline()
-
-
-def test_an_open_pipe_answers_each_line(table):
-    rows = [ROW, {"age": 50, "visits": [{"day": 1}, {"day": 2}]}]
-    with command("ask", table, "--file", "-", "--format", "jsonl") as process:
-        answers = [json.loads(exchange(process, json.dumps(row))) for row in rows]
-        expected = [one["p(yes)"] for one in federated.load(table).predict(rows)]
-        assert [one["p(yes)"] for one in answers] == pytest.approx(expected)
-        for bad, note in (("{broken", "not valid JSON"), ("{}", "empty"), ('{"seen": "01/02/2022"}', "day or")):
-            answer = json.loads(exchange(process, bad))
-            assert answer["prediction"] is None and note in answer["note"]
-        process.stdin.write(f'\n{{"seen": "01/02/2022"}}\n5\n{json.dumps(ROW)}')
-        *failed, last = map(json.loads, process.communicate()[0].splitlines())
-        assert [one["prediction"] for one in failed] == [None, None] and process.returncode == 0
-        assert last == answers[0]
-
-
-def test_a_pipe_that_closes_at_once_is_read_by_line_and_scored(table):
-    rows = [{**ROW, "seen": day, "y": "yes"} for day in ("25/02/2022", "01/02/2022", "2022-03-04")]
-    with command("ask", table, "--file", "-", "--json") as process:
-        output, report = process.communicate("".join(f"{json.dumps(row)}\n" for row in [*rows, ROW]))
-    assert [json.loads(line)["prediction"] is None for line in output.splitlines()] == [False, True, False, False]
-    assert "Scores on 3 examples" in report and "no answer to 1 of 3" in report and process.returncode == 0
-    with command("ask", table, "--file", "-", "--json") as process:
-        assert "no line of standard input" in process.communicate('{"other": 1}\n')[1] and process.returncode == 1
-
-
-def test_an_open_pipe_writes_one_csv_header(table):
-    with command("ask", table, "--file", "-") as process:
-        lines = [exchange(process, json.dumps(ROW)), exchange(process, json.dumps({"id": 7, **ROW}))]
-        lines.append(process.stdout.readline())
-        first, second = csv.DictReader(lines)
-        assert first == second and first["age"] == "61" and "no column for id" in process.communicate()[1]
-
-
-def test_an_open_pipe_keeps_a_language_model_loaded(task, monkeypatch, capfd):
-    reading, writing = os.pipe()
-    with open(reading) as stdin, ThreadPoolExecutor(1) as pool, open(writing, "w") as pipe:
-        monkeypatch.setattr("sys.stdin", stdin)
-        status = pool.submit(run, ["ask", str(task), "--file", "-", "--json", "--max-new-tokens", "5"])
-        for count, text in enumerate(TEXTS, 1):
-            print(json.dumps({"text": text, "out": "Yes"}), file=pipe, flush=True)
-            output = until(partial(captured_lines, count), lambda: not status.done())
-    expected = federated.load(task).predict(TEXTS, max_new_tokens=5)
-    assert [json.loads(line)["prediction"] for line in output] == [one["out"] for one in expected]
-    assert status.result() == 0 and "Scores on 4 examples" in capfd.readouterr().err
-    assert [json.loads(line)["correct"] for line in output] == [False] * 4
-
-
-def captured_lines(count):
-    """Return the captured output once it has so many lines. capfd would truncate it while it is being written."""
-    text = Path("/proc/self/fd/1").read_text()
-    return text.split("\n")[:-1] if text.count("\n") == count else None
