@@ -26,10 +26,10 @@ class HalfWeight(Tensor):
     """
 
     stored: Tensor
-    __torch_function__ = torch._C._disabled_torch_function_impl
+    __torch_function__ = torch._C._disabled_torch_function_impl  # noqa: SLF001
 
     def __new__(cls, stored: Tensor) -> HalfWeight:
-        weight: HalfWeight = Tensor._make_wrapper_subclass(
+        weight: HalfWeight = Tensor._make_wrapper_subclass(  # noqa: SLF001
             cls, stored.shape, stored.stride(), stored.storage_offset(), dtype=torch.float32, device=stored.device
         )
         weight.stored = stored

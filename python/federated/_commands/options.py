@@ -49,7 +49,7 @@ class Parser(argparse.ArgumentParser):
                 self.error(f"{name} needs a value")
             if not equals and rest and (action.nargs is None or (action.nargs == "?" and rest[0][:1] != "-")):
                 equals, value = "=", rest.pop(0)
-            is_repeatable = isinstance(action, argparse._AppendAction)
+            is_repeatable = isinstance(action, argparse._AppendAction)  # noqa: SLF001
             if values.setdefault(action.dest, value) != value and not is_repeatable:
                 warn(f"{name} is given more than once; the last value is used")
             options.append(name + equals + value)
@@ -76,7 +76,7 @@ class Parser(argparse.ArgumentParser):
     def format_help(self) -> str:
         lines = paragraph(self.description or "", 2, break_on_hyphens=True)
         for group in self._action_groups:
-            actions = group._group_actions
+            actions = group._group_actions  # noqa: SLF001
             shown = [action for action in actions if action.help not in (None, argparse.SUPPRESS)]
             if shown and group not in (self._positionals, self._optionals):
                 lines += ["", f"{group.title}:"]

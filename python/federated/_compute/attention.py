@@ -37,11 +37,11 @@ AttentionInterface.register(IMPLEMENTATION, dispatch)
 def own_attention(net: Any) -> Iterator[None]:
     """Let the model's attention layers call the function that a forward pass gets as its argument `attend`."""
     config = net.config.get_text_config()
-    usual, config._attn_implementation = config._attn_implementation, IMPLEMENTATION
+    usual, config._attn_implementation = config._attn_implementation, IMPLEMENTATION  # noqa: SLF001
     try:
         yield
     finally:
-        config._attn_implementation = usual
+        config._attn_implementation = usual  # noqa: SLF001
 
 
 def by_token(states: Tensor) -> Tensor:

@@ -30,7 +30,7 @@ class ForbiddingReads(TorchDispatchMode):
         kwargs = kwargs or {}
         if func is aten.index.Tensor:
             reads = any(index is not None and index.dtype == torch.bool for index in args[1])
-        elif func is aten._to_copy.default:
+        elif func is aten._to_copy.default:  # noqa: SLF001
             reads = kwargs.get("device", args[0].device).type != args[0].device.type
         else:
             reads = any(tag in func.tags for tag in READING_TAGS)

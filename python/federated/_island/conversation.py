@@ -42,7 +42,7 @@ def replaced_stop(cancelled: Cancelled, handled: BaseException | None) -> BaseEx
 
 def imports(thread: int) -> bool:
     """Whether the function that a thread runs is loading a module. It may be part of one itself."""
-    frame = sys._current_frames().get(thread)
+    frame = sys._current_frames().get(thread)  # noqa: SLF001
     while frame is not None and frame.f_code is not Interruptible.run.__code__:
         if frame.f_code.co_filename.startswith("<frozen importlib"):
             return True

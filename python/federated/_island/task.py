@@ -137,7 +137,7 @@ def view_of(task: object) -> TaskView:
 
 def state_of(task: object) -> TaskState:
     """Return the state behind a task. A program's own object gets the defaults, and keeps no change."""
-    return task._state if isinstance(task, BaseTask) else TaskState()
+    return task._state if isinstance(task, BaseTask) else TaskState()  # noqa: SLF001
 
 
 def number(value: Any) -> float:

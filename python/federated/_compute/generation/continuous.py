@@ -34,7 +34,7 @@ def has_plain_decoding(net: Any) -> bool:
     config = net.config.get_text_config()
     return (
         has_known_settings(net)
-        and config._attn_implementation == "sdpa"
+        and config._attn_implementation == "sdpa"  # noqa: SLF001
         and all(type(layer) is DynamicLayer for layer in DynamicCache(config=config).layers)
         and "longrope" not in str(getattr(config, "rope_parameters", ""))
     )

@@ -17,7 +17,7 @@ MEMORY_SHARE = 1 / 8
 
 
 def packed_linear(weight: Tensor, bias: Tensor | None, x: Tensor) -> Tensor:
-    output: Tensor = torch.ops.mkldnn._linear_pointwise(x, weight, bias, "none", [], "")
+    output: Tensor = torch.ops.mkldnn._linear_pointwise(x, weight, bias, "none", [], "")  # noqa: SLF001
     return output
 
 
@@ -31,7 +31,7 @@ def prepack(net: Any) -> None:
     # These operators belong to PyTorch's compiler. Where they are absent or have changed, the layers stay as they are.
     with suppress(AttributeError, RuntimeError), torch.no_grad():
         for layer in layers:
-            weight = torch.ops.mkldnn._reorder_linear_weight(layer.weight, BATCH_ROWS)
+            weight = torch.ops.mkldnn._reorder_linear_weight(layer.weight, BATCH_ROWS)  # noqa: SLF001
             forward, sample = partial(packed_linear, weight, layer.bias), layer.weight[None, :2]
             if is_rounding(layer(sample), forward(sample), torch.bfloat16):
                 layer.forward = forward

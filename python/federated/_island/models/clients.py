@@ -67,7 +67,7 @@ class FlowerModel(Model):
     ) -> None:
         self.target = client
         self.app = as_app(client)
-        self.is_unnamed = self.app._call is not None
+        self.is_unnamed = self.app._call is not None  # noqa: SLF001
         self.net = module_of(client) if net is None else net
         self.run_config = dict(run_config or {})
         self.node_config = dict(node_config or {})
@@ -130,7 +130,7 @@ class FlowerModel(Model):
 
     def score(self, client: Any, task: Task) -> dict[str, float]:
         """Return the metrics of the received model, or {} if the client does not evaluate."""
-        if not self.is_unnamed and "evaluate.default" not in self.app._registered_funcs:
+        if not self.is_unnamed and "evaluate.default" not in self.app._registered_funcs:  # noqa: SLF001
             return {}
         content, _ = self.ask("evaluate", task)
         status = content.config_records.get("evaluateres.status", {"code": 0})
