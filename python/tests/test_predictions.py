@@ -112,8 +112,9 @@ def test_an_absent_column_fails_unless_it_is_allowed(model):
     predict, absent = federated.load(model).predict, [{key: ROW[key] for key in ROW if key != "age"}]
     with pytest.raises(federated.FederatedError, match="Which column has age"):
         predict(absent, allow=["wrong-units"])
-    with pytest.warns(UserWarning, match="there is no column age"):
+    with pytest.warns(UserWarning, match="there is no column age") as caught:
         assert predict(absent, allow=["absent-columns"]) == predict([{**ROW, "age": None}])
+    assert caught[0].filename == __file__, "a warning names the caller's line"
 
 
 def test_a_column_in_another_unit_fails_only_its_own_rows(model):
