@@ -1,6 +1,5 @@
 """The last round of a private table model, which corrects its risks."""
 
-import json
 import random
 
 import numpy as np
@@ -68,13 +67,9 @@ def test_the_coordinator_announces_exactly_the_sessions_that_do_not_calibrate(re
     server.create("ranking", "table", columns=COLUMNS, target="ill", epsilon=3, calibrate=False)
 
     def plan(workload, rounds, config):
-        given = json.dumps({"epsilon_budget": 3, **config})
-        planned = server.query(
-            "SELECT federated_plan_session(%s, %s, %s) AS plan",
-            server._coordinator.workload_id(workload),
-            rounds,
-            given,
-        )[0]["plan"]
+        request = {"total_rounds": rounds, "config": {"epsilon_budget": 3, **config}}
+        number = server._coordinator.workload_id(workload)
+        planned = server._coordinator.call("plan_session", base_workload_id=number, **request)
         return planned["config"], any("not calibrated" in notice for notice in planned["notices"])
 
     keeps = [{}, {"algorithm": "fed_prox"}, {"secure_aggregation": True, "min_participants": 3}]

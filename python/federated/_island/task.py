@@ -117,7 +117,6 @@ class TaskView:
     received: Collection[str]
     active: Collection[str]
     is_validation: bool
-    state: TaskState
 
 
 def view_of(task: object) -> TaskView:
@@ -131,7 +130,6 @@ def view_of(task: object) -> TaskView:
         received=getattr(task, "received", ()),
         active=getattr(task, "active", ()),
         is_validation=bool(getattr(task, "validation", None)),
-        state=state_of(task),
     )
 
 
