@@ -74,6 +74,9 @@ SELECT pg_temp.plan('{"islands": ["island-a"]}');
 SELECT federated_set_purpose('ward', purpose, ends_on)
 FROM (VALUES ('Triage', '2998-01-01'::date), ('Triage', '2999-02-01'), ('Triage', NULL), ('Ads', '2999-01-31')) c (purpose, ends_on);
 SELECT pg_temp.plan();
+-- Only the owner learns who has yet to agree. A model card states both terms.
+SELECT who, pg_temp.as_role(who, $$partners('ward')$$)::json -> 'needs_consent' FROM unnest('{creator,b}'::text[]) who;
+SELECT line FROM regexp_split_to_table(federated_model_card(federated_find_version(:ward)), '\n') line WHERE line ~ 'Present';
 SELECT FROM pg_temp.as_role('a', $$agree_to_terms('ward', 'Ads', '2999-01-31')$$);
 SELECT pg_temp.plan();
 

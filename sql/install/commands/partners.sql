@@ -91,11 +91,16 @@ BEGIN
 		'agreement', (SELECT json_build_object('purpose', a.purpose, 'ends_on', a.ends_on, 'any_partner', a.any_partner,
 											   'trains_alone', a.trains_alone,
 											   'is_current', federated.covers_terms(a, workload))
-					  FROM federated.agreements a WHERE a.workload_id = workload.id AND a.island_id = reader_id));
+					  FROM federated.agreements a WHERE a.workload_id = workload.id AND a.island_id = reader_id),
+		'needs_consent', CASE WHEN reader_id IS NULL THEN ARRAY(
+			SELECT i.host_id FROM federated.agreements a JOIN federated.islands i ON i.id = a.island_id
+			WHERE a.workload_id = workload.id AND NOT federated.covers_terms(a, workload)
+			  AND federated.takes_part(i, workload.id)
+			ORDER BY i.host_id COLLATE "C") END);
 END
 $$;
 COMMENT ON FUNCTION federated.workload_terms(federated.workloads, bigint) IS
-	'Describe a workload''s purpose, end date and partners, and the agreement of the site that reads them';
+	'Describe a workload''s purpose, end date and partners, with the reading site''s agreement, or for the owner the outdated ones';
 
 CREATE OR REPLACE FUNCTION federated.require_partner(workload federated.workloads) RETURNS federated.islands
 LANGUAGE plpgsql VOLATILE
@@ -141,7 +146,8 @@ END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_partners(bigint) IS
 	'Describe a workload''s purpose, end date and partners as JSON, with the sites that each partner still waits for.'
-	' For its sites, which also get their own agreement, its owner and administrators';
+	' Its sites also get their own agreement. Its owner and administrators get as needs_consent the sites that have yet'
+	' to agree to the purpose and the end date';
 GRANT EXECUTE ON FUNCTION @extschema@.federated_partners(bigint) TO federated_creator, federated_island;
 
 CREATE OR REPLACE FUNCTION federated.check_purpose(purpose text, ends_on date) RETURNS void
@@ -182,11 +188,7 @@ BEGIN
 	PERFORM federated.log_event(NULL, 'purpose_set', jsonb_build_object(
 		'workload_id', workload.id, 'purpose', purpose, 'ends_on', ends_on));
 	PERFORM federated.wake_worker(), federated.make_durable();
-	RETURN json_build_object('needs_consent', ARRAY(
-		SELECT i.host_id FROM federated.agreements a JOIN federated.islands i ON i.id = a.island_id
-		WHERE a.workload_id = workload.id AND NOT federated.covers_terms(a, workload)
-		  AND federated.takes_part(i, workload.id)
-		ORDER BY i.host_id COLLATE "C"));
+	RETURN json_build_object('needs_consent', federated.workload_terms(workload, NULL) -> 'needs_consent');
 END
 $$;
 COMMENT ON FUNCTION @extschema@.federated_set_purpose(bigint, text, date) IS

@@ -120,6 +120,9 @@ AS $$
 		format('| Tags | %s |', coalesce((SELECT federated.markdown(string_agg(tag, ', ')) FROM jsonb_array_elements_text(facts -> 'tags') tag), 'none')),
 		format('| Made | %s |', federated.card_time(coalesce(facts ->> 'published_at', facts ->> 'created_at'))),
 		format('| Owner | %s |', federated.markdown(facts ->> 'owner')),
+		-- The owner can change both, so they need not be those under which this version was trained.
+		'| Present purpose of the workload | ' || federated.markdown(facts ->> 'purpose') || ' |',
+		'| Present end date of its training | ' || (facts ->> 'ends_on') || ' |',
 		coalesce('| Terms | ' || (facts ->> 'terms') || ' |',
 			format('| Parameters | %s in %s trainable tensors; %s tensors are frozen |', facts ->> 'parameters',
 				   facts ->> 'trainable_tensors', facts ->> 'frozen_tensors')),

@@ -167,6 +167,7 @@ AS $$
 		'current', EXISTS (SELECT FROM federated.workload_heads h WHERE h.version_id = version.id),
 		'tags', coalesce(to_jsonb(federated.tag_list(version.id)), '[]'),
 		'created_at', version.created_at, 'published_at', version.published_at, 'owner', version.owner_role,
+		'purpose', w.purpose, 'ends_on', w.ends_on,
 		'parameters', version.parameters, 'digest', encode(version.digest, 'hex'),
 		'trainable_tensors', (SELECT count(*) FROM federated.tensors t WHERE t.workload_id = w.id AND t.trainable),
 		'frozen_tensors', (SELECT count(*) FROM federated.tensors t WHERE t.workload_id = w.id AND NOT t.trainable),
