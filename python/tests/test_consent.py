@@ -44,7 +44,9 @@ def test_the_screen(joined: Clinic, tmp_path: Path) -> None:
     said = joined.fed(*look)
     for phrase in (
         "administrators can read your updates, unless a session uses secure aggregation",
-        "You may be the only site in a session",
+        "You can end up as the only site in a round",
+        "A session may not select your site without the others",
+        "If you run fed batch, it also sends your --max-wait, and whether a job is queued",
         screen.AUDIENCE,
         "Anyone who gets the model can pass it on",
         "Models can memorise",

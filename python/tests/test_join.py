@@ -522,7 +522,7 @@ def test_a_program_runs_only_if_the_site_names_it(tmp_path: Path, monkeypatch: p
     monkeypatch.syspath_prepend(tmp_path)
     invitation = {"host_id": "clinic-a", "workload": "stays", "owner": "carol", "training": {"recipe": "ward:Notes"}}
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
-    monkeypatch.setattr("federated._site.enrollment.find_invitation", lambda *_: invitation)
+    monkeypatch.setattr("federated._site.enrollment.find_invitation", lambda *_: {**invitation, "terms": None})
     monkeypatch.setattr("federated._site.lifecycle.fetch_ca", lambda *_: None)
     for named, message in (
         ([], "trust it, pass --recipe"),

@@ -167,7 +167,7 @@ def test_a_new_address_is_verified_before_the_token_is_sent(joined: Clinic, tmp_
         assert "is the one that" in joined.fed(*move, new, "--dry-run") and snapshot(joined.home.path) == before
         assert "started" in joined.fed(*move, f"{new.removeprefix('https://')}/get/")
         assert joined.site.settings.url == new and joined.events("moved")[0]["before"] == old
-        assert "No session has started yet" in joined.fed("status") and secret in received[-1]
+        assert "It has not been in a session yet" in joined.fed("status") and secret in received[-1]
 
 
 def test_an_untrained_version_replaces_a_model_only_by_a_rollback(joined: Clinic, monkeypatch) -> None:

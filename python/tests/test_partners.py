@@ -7,7 +7,9 @@ import pytest
 from support.site import Clinic, clinic, idle, sites  # noqa: F401 - fixtures
 from support.waiting import has_ended
 
+from federated._client.connections.web import Web
 from federated._site import lifecycle
+from federated._site.connection import Connection
 from federated.errors import FederatedError
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -30,6 +32,9 @@ def test_a_newcomer_waits_until_the_running_site_agrees(sites):
     advice = f"Only {north} can admit {south}. Ask each to run fed partners ISLAND --agree {south}"
     assert advice in as_owner(owner, "partners", "--workload", owner.name)
     assert f"To agree, run fed partners {north} --agree {south}" in owner.fed("status", north, "--check", status=1)
+    waiting = owner.fed("status", south)
+    assert "It has not been in a session yet." in waiting and "It has no model yet." in waiting
+    assert "joins the next one" not in waiting
 
     run = sites.start(2)
     sites.until(lambda: "waits for the agreement of" in json.dumps(run.document))
@@ -37,6 +42,13 @@ def test_a_newcomer_waits_until_the_running_site_agrees(sites):
     assert f"Partners: {south}." in owner.fed("partners", north, "--agree", south)
     sites.until(lambda: has_ended(run))
     assert [one["rounds_completed"] for one in run.document["participants"]] == [1, 1]
+
+    as_owner(owner, "workload", "set", owner.name, "--purpose=Ads")
+    assert "joins the next one" not in owner.fed("status", north)
+    owner.fed("partners", north, "--accept-changes")
+    assert "joins the next one" in owner.fed("status", north)
+    listed = as_owner(owner, "partners", "--workload", owner.name)
+    assert f"until they agree to the purpose and the end date: {south}. Ask each" in listed
 
 
 def test_a_consent_is_bound_to_the_purpose_that_it_showed(idle):
@@ -46,6 +58,7 @@ def test_a_consent_is_bound_to_the_purpose_that_it_showed(idle):
     idle.admin.invite(idle.name, "purpose-south")
     screen = idle.fed("join", *idle.invitation(), "--yes")
     assert 'Purpose: "Triage". End date: 2999-01-31.' in screen and "Partners: purpose-south (invited)." in screen
+    assert "of this workload until 2999-01-31, or until you run fed leave." in screen
 
     assert "End date: 2999-01-31" in as_owner(idle, "workload", "set", idle.name, "--purpose=Ads")
     # Neither a restart nor another choice agrees to it.
@@ -67,6 +80,43 @@ def test_a_site_does_not_start_before_its_agreement_is_recorded(idle, monkeypatc
     assert agreement(idle) is None
     idle.fed("join", "--resume", idle.name)
     assert agreement(idle)["any_partner"] is False and idle.site.settings.unsent_terms is None
+
+
+def test_an_interrupted_enrollment_without_terms_agrees_to_no_purpose(idle, monkeypatch):
+    as_owner(idle, "workload", "set", idle.name, "--purpose=Ads")
+    invitation, redeem = idle.invitation(), Connection.redeem
+
+    def interrupted(*arguments):
+        redeem(*arguments)
+        raise FederatedError("the response was lost")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Connection, "redeem", interrupted)
+        idle.fed("join", *invitation, "--yes", status=1)
+    stored = json.loads(idle.home.invitation.read_text())
+    del stored["terms"]
+    idle.home.invitation.write_text(json.dumps(stored))
+    # The site already has its token.
+    monkeypatch.setattr(Connection, "redeem", lambda *_: None)
+    screen = idle.fed("join", *invitation, "--yes")
+    assert "The purpose and the partners of this invitation are unknown" in screen and "Partners: " not in screen
+    narrowest = {"any_partner": False, "trains_alone": False, "is_current": False}
+    assert agreement(idle) == {"purpose": None, "ends_on": None, **narrowest}
+
+
+def test_a_coordinator_that_states_no_terms_is_refused_before_the_code_is_used(idle, monkeypatch):
+    invitation, request = idle.invitation(), Web.request
+
+    def without_terms(web, path, *arguments, **options):
+        response = request(web, path, *arguments, **options)
+        if path == "rpc/invitation":
+            del response["terms"]
+        return response
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Web, "request", without_terms)
+        assert "ask its administrator to upgrade it first" in idle.fed("join", *invitation, "--yes", status=1)
+    idle.fed("join", *invitation, "--yes")
 
 
 def test_an_earlier_site_keeps_its_consent_until_it_narrows_it(idle):

@@ -82,7 +82,9 @@ def test_a_declared_task_fits_a_terminal(idle, monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
     draft = declare_task(idle, tmp_path)
     assert len(draft) <= 24 and '  room: "double", "single" (required)' in draft
+    idle.fed("workload", "set", idle.name, "--until=2999-01-31", f"--dsn={idle.cluster.dsn('alice')}")
     lines = consent_screen(idle, "--redact=yes")
+    assert "(--dry-run) until 2999-01-31 or fed leave." in paragraphs(lines)
     assert len(lines) <= 24 and len(paragraphs(lines).split()) <= 250
     for shown in (draft, lines):
         rows = [line.split()[:2] for line in shown if re.match(r" +(guest|room|diet) +\d+%", line)]
@@ -92,6 +94,9 @@ def test_a_declared_task_fits_a_terminal(idle, monkeypatch, tmp_path):
     assert "can reveal training data despite redaction" in paragraphs(lines)
     # A log never gets the unprotected row.
     assert before not in idle.fed("join", *idle.invitation(["--redact=yes"]), "--yes")
+
+    said = idle.fed("join", "--resume", idle.name, "--install=peft")
+    assert f"With --install peft, {idle.name} installs each new version as an adapter." in said
 
     # The warning about these strings is longer than the screen.
     lines = consent_screen(idle, "--redact=yes", *(f"--keep=harmless-string-{n}" for n in range(150)))
@@ -108,6 +113,7 @@ def test_the_page_for_a_data_protection_officer_has_all_that_is_sent_and_no_row(
     page = html.unescape(source)
     sent = re.findall(r"(?m)^(?:Sent |Also sent).*", dry_run)
     assert len(sent) >= 5 and all(line in page for line in sent) and not idle.home.path.exists()
+    assert "the rule of five" in page and "whether a job is queued" in page
     assert 'Purpose: "<b>Rooms"' in page and "<b>" not in source
     assert re.findall(r"<h2>(\d)", page) == list("12345") and "no claim of compliance" in page
     assert "room for" in dry_run and not re.search("room for|ovira|amilo|etuna|iroka|rare\\d|double", page)

@@ -40,7 +40,7 @@ def test_a_year(clinic: Clinic, monkeypatch: pytest.MonkeyPatch) -> None:
     # Join. A login gives the untrained version only to a user who names it.
     clinic.start(*clinic.invitation(), "--yes")
     status = clinic.fed("status")
-    assert "and is running. No session has started yet." in status and "It has no model yet." in status
+    assert "and is running. It has not been in a session yet." in status and "It has no model yet." in status
     for variable, value in {"PGHOST": clinic.cluster.socket, "PGUSER": "alice", "PGDATABASE": "federated"}.items():
         monkeypatch.setenv(variable, str(value))
     assert "has not received a model" in clinic.fed("ask", name, "--file", clinic.file, status=1)

@@ -7,7 +7,7 @@ from dataclasses import asdict, replace
 from typing import Any
 
 from .._client.connections.coordinator import Coordinator
-from .._site.consent.partners import Agreement, WorkloadTerms, agree
+from .._site.consent.partners import Agreement, WorkloadTerms, agree, consent_request
 from .._site.site import open_site
 from .._util.text import say, shell_words, short_list
 from ..errors import FederatedError
@@ -84,12 +84,12 @@ def advice(terms: WorkloadTerms, command: list[str]) -> list[str]:
         return owner_advice(terms, command)
     if terms.agreement is None:
         return [f"To limit your consent to these terms, run {shell_words(*command)} --any-partner no --alone no"]
-    alone = "may" if terms.agreement.trains_alone else "may not"
-    return [f"A session {alone} select your site without the others.", *terms.questions(command)]
+    return [terms.alone_line(), *terms.questions(command)]
 
 
 def owner_advice(terms: WorkloadTerms, command: list[str]) -> list[str]:
-    present, lines = {one.name for one in terms.partners if one.status == "joined"}, []
+    present = {one.name for one in terms.partners if one.status == "joined"}
+    lines = [consent_request(terms.needs_consent)] if terms.needs_consent else []
     for partner in terms.partners:
         if asked := [site for site in partner.awaited if site in present]:
             agreeing = shell_words("fed", "partners", "ISLAND", "--agree", partner.name)

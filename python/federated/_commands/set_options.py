@@ -8,9 +8,9 @@ from contextlib import redirect_stdout
 from typing import Any
 
 from .._client.option_change import OptionChange
-from .._site.consent.partners import WorkloadTerms
+from .._site.consent.partners import WorkloadTerms, consent_request
 from .._site.folder import full_name
-from .._util.text import one_line, say, shell_words, short_list
+from .._util.text import one_line, say, shell_words
 from .._workload.schema import schema_caveats, schema_changes
 from . import purpose
 from .config import pairs
@@ -46,17 +46,12 @@ def command(arguments: list[str]) -> int:
             report_sites(change.workload_name, change, sites)
         if (asked := purpose.apply(coordinator, workload_id, args)) is not None:
             say(WorkloadTerms.fetch(coordinator, workload_id).purpose_line())
-            report_asked(asked)
+            if asked:
+                say(consent_request(asked))
             sites = sorted({*sites, *asked})
     if args.json:
         print_json(workload_id=workload_id, workload=args.name, changed=changed, needs_consent=sites)
     return 0
-
-
-def report_asked(sites: list[str]) -> None:
-    if sites:
-        names = short_list(sites, limit=MAX_LISTED_SITES)
-        say(f"These sites stay out of new sessions until they agree: {names}. Ask each to run fed partners ISLAND.")
 
 
 def report_change(workload: str, change: OptionChange) -> None:

@@ -15,6 +15,7 @@ from .consent import policy
 from .folder import full_name, read_json, root, write_json
 from .gate import Gate
 from .invitation import code_digest, fetch_invitation
+from .migrate import migrated_invitation
 from .settings import Bounds, Settings, Tenancy
 from .site import Site, folder_of, readable_sites, sites_of
 from .status import State
@@ -28,7 +29,7 @@ def find_invitation(url: str, code: str, ca: str | None) -> dict[str, Any]:
         for path in root().glob("*/invitation"):
             # The response to the enrollment was lost, and the coordinator recognises a repetition.
             if (saved := read_json(path))["place"] == code_digest("place", code).hex():
-                return saved
+                return migrated_invitation(saved)
         if not (joined := [site.name for site in readable_sites() if site.settings.url == url]):
             raise
         advice = f"To start an Island that has already joined: fed join --resume {'|'.join(joined)}"

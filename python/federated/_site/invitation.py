@@ -10,6 +10,7 @@ import ssl
 from typing import Any
 
 from .._client.connections import trial
+from .._client.connections.coordinator import OutdatedCoordinator
 from .._client.connections.web import Web
 from ..errors import FederatedError
 
@@ -89,4 +90,10 @@ def fetch_invitation(url: str, code: str, ca: str | None) -> dict[str, Any]:
         raise FederatedError(message) from None
     if not isinstance(invitation, dict) or "host_id" not in invitation:
         raise FederatedError(f"{url} is not a coordinator: its response does not describe an invitation")
+    # Only a caller with a token can ask for the coordinator's version, and by then the code would be used up.
+    if "terms" not in invitation:
+        raise OutdatedCoordinator(
+            "the coordinator is older than this fed, and states neither purpose nor partners;"
+            " ask its administrator to upgrade it first"
+        )
     return invitation

@@ -25,6 +25,7 @@ from .joining.request import Approver, Request
 from .joining.review import Change
 from .joining.terms import following_workload
 from .leaving import finish_leaving
+from .model.install import form_in_use
 from .settings import Settings, with_options
 from .site import Site
 from .status import State
@@ -41,12 +42,7 @@ def join(url: str, code: str, request: Request) -> None:
     site = enrollment.invited_site(url, invitation, request.options["FILE"])
     stored = Site(site.folder).settings if site.folder.settings.exists() else None
     check_invited(site, stored, request)
-    # The invitation may be one that an interrupted enrollment has stored, which need not have terms.
-    if "terms" in invitation:
-        terms = WorkloadTerms.parse(invitation["terms"])
-        request = replace(request, workload_terms=replace(terms, agreement=Agreement(terms.purpose, terms.ends_on)))
-        unsent = {"purpose": terms.purpose, "ends_on": terms.ends_on}
-        site = Site(site.folder, replace(site.settings, unsent_terms=unsent))
+    site, request = with_agreement(site, request, invitation["terms"])
     try:
         review = negotiate(site, stored, invitation, request)
     except KeyboardInterrupt, EOFError:
@@ -71,6 +67,22 @@ def join(url: str, code: str, request: Request) -> None:
             f" other sites see the same eight words. Until then, {site.name} declines sessions with secure aggregation."
         )
     start(data, site.settings, request)
+
+
+def with_agreement(site: Site, request: Request, stated: Mapping[str, Any] | None) -> tuple[Site, Request]:
+    """Propose an agreement to an invitation's terms. If those are unknown, it covers no purpose and no new partner."""
+    if stated is None:
+        agreement = Agreement(purpose=None, ends_on=None)
+        say(
+            "The purpose and the partners of this invitation are unknown. Once you have joined,"
+            f" fed partners {site.name} shows them. If there is a purpose, you train only after you have agreed to it."
+        )
+    else:
+        terms = WorkloadTerms.parse(stated)
+        agreement = Agreement(terms.purpose, terms.ends_on)
+        request = replace(request, workload_terms=replace(terms, agreement=agreement))
+    unsent = {"purpose": agreement.purpose, "ends_on": agreement.ends_on}
+    return Site(site.folder, replace(site.settings, unsent_terms=unsent)), request
 
 
 def check_invited(site: Site, stored: Settings | None, request: Request) -> None:
@@ -140,9 +152,19 @@ def restart(site: Site, request: Request) -> None:
         settings = save_consent(Site(site.folder, proposal.with_scaled_baseline()))
     open_terms = offers.open_terms(settings)
     say(*fields.protected_again(site.name, stored, settings), *offers.describe(site.name, open_terms))
+    if request.options.get("--install"):
+        say(form_notice(site.name, settings))
     with contextlib.suppress(OSError):
         site.update_status(open_terms=open_terms or None)
     start(proposal.data, settings, request)
+
+
+def form_notice(name: str, settings: Settings) -> str:
+    """Confirm --install, whose effect shows only with the next version."""
+    form = "merged with the base model" if form_in_use(settings, settings.training) == "merged" else "as an adapter"
+    return (
+        f"With --install {settings.install}, {name} installs each new version {form}. An installed one stays as it is."
+    )
 
 
 def check_job(site: Site, request: Request) -> None:

@@ -134,6 +134,11 @@ def migrated(stored: Mapping[str, Any], journal: Journal) -> dict[str, Any]:
     return values
 
 
+def migrated_invitation(stored: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the invitation of an interrupted enrollment. Up to version 0.12.0 it had no terms, so they are unknown."""
+    return {"terms": None, **stored}
+
+
 def to_format_5(old: Mapping[str, Any]) -> dict[str, Any]:
     """Turn off expected words at each site that redacts by field, because its consent screen did not name them."""
     spec = TrainingSpec.parse(old.get("training"))

@@ -118,6 +118,9 @@ class SiteReport:
                 return
         with site.members.acting(coordinator):
             workload = site.fetch_workload(coordinator)
+        # A member of a group may not see the partners.
+        terms = workload_terms(coordinator, workload) if workload else None
+        with site.members.acting(coordinator):
             sessions = [row for row in coordinator.rows("sessions") if row["workload"] == site.settings.workload]
             change, reason = workload_change(site.settings, workload) if workload else None, self.status.reason
             # An Island that has stopped for a change of the workload does not see that it was undone.
@@ -129,7 +132,8 @@ class SiteReport:
             if model and version and model.get("digest") in (None, version["digest"]):
                 with contextlib.suppress(FederatedError):
                     self.model_guarantee = guarantees.of_version(coordinator, version)
-            upcoming = outlook(coordinator, sessions, site.settings.has_record_privacy) if continues else ""
+            joins_next = continues and (terms is None or terms.covers_new_sessions)
+            upcoming = outlook(coordinator, sessions, site.settings.has_record_privacy) if joins_next else ""
             state = self.state(change or reason)
             yield f"{state} {self.last_session(coordinator, sessions, version.get('session_id'), upcoming)}"
             yield from [] if site.settings.tenants else exclusions(coordinator, sessions)
@@ -140,17 +144,12 @@ class SiteReport:
             yield from self.key_status(coordinator, workload)
             if any(row.get("dp_mode") == "record" for row in sessions):
                 yield from describe.abstention(site)
-            self.compare_model(coordinator, workload, change, continues)
-        yield from self.partner_lines(coordinator, workload)
-
-    def partner_lines(self, coordinator: Coordinator, workload: Mapping[str, Any]) -> Iterator[str]:
-        try:
-            terms = WorkloadTerms.fetch(coordinator, workload["id"])
-        except FederatedError:
-            # The Island has not accepted the workload yet. Other lines report other causes.
-            return
-        yield from terms.lines()
-        yield from map(self.alert, terms.questions(["fed", "partners", self.site.name]))
+            # No model is on its way to a partner that waits.
+            if model or not (terms and terms.awaited):
+                self.compare_model(coordinator, workload, change, continues)
+        if terms:
+            yield from terms.lines()
+            yield from map(self.alert, terms.questions(["fed", "partners", site.name]))
 
     def session_privacy(
         self, coordinator: Coordinator, sessions: list[dict[str, Any]], source: str | None
@@ -241,7 +240,8 @@ class SiteReport:
         """Describe the newest session. `source` is the one whose result the site uses."""
         latest = newest(sessions)
         if latest is None:
-            return f"No session has started yet.{upcoming}"
+            # An Island does not see the sessions that others have trained without it.
+            return f"It has not been in a session yet.{upcoming}"
         if latest["status"] in ("completed", "cancelled") and latest["reason"]:
             # The reason of a session with a result includes advice that only the workload's creator can follow.
             parts = coordinator.ask("session", id=latest["id"])["reason_details"]
@@ -340,6 +340,13 @@ class SiteReport:
             "name": site.name,
             "alerts": self.alerts,
         }
+
+
+def workload_terms(coordinator: Coordinator, workload: Mapping[str, Any]) -> WorkloadTerms | None:
+    """Return None if the Island has not accepted the workload yet. Other lines report other causes."""
+    with contextlib.suppress(FederatedError):
+        return WorkloadTerms.fetch(coordinator, workload["id"])
+    return None
 
 
 def newest(sessions: list[dict[str, Any]]) -> dict[str, Any] | None:

@@ -35,6 +35,15 @@ RETENTION = (
     "This machine keeps its models, a journal of all that it has sent, and fingerprints and caches of its rows in the"
     " Island's folder, until you delete that.",
 )
+RULE_OF_FIVE = (
+    "The difference of two results could reveal a person whose rows alone have changed. So any two results of this"
+    " machine come from the same rows, or the rows of at least five persons differ (the rule of five).",
+    "A few new rows wait for more. A removed or corrected row is never used again, and other persons' rows are set"
+    " aside until five differ. Without a column that identifies persons, each row counts as one.",
+    "This is no guarantee. It does not cover two workloads on the same rows, a combination of three or more results,"
+    " the counts of rows, or somebody who knows the other four persons' rows. Sessions with record-level noise rely on"
+    " that noise instead.",
+)
 
 
 def write(proposal: Proposal, path: Path) -> None:
@@ -84,6 +93,7 @@ def sections(proposal: Proposal) -> Sections:
         },
         "4. Measures and their limits": {
             "Redaction": list(redaction(settings)),
+            "Persons who are added, corrected or removed": [] if settings.is_always_noisy else RULE_OF_FIVE,
             "Protections, and whether this machine guarantees them": list(screen.protections(proposal, sent)),
             "Partners, purpose and end date": [
                 "The coordinator enforces these, so they rest on trust in its administrators. The workload's owner"
@@ -101,7 +111,7 @@ def parties(proposal: Proposal) -> Iterator[str]:
     else:
         yield from (*terms.lines(), f"The workload's owner is {terms.owner}, who starts the training sessions.")
     yield f"This site takes part as {site.host_id}. The coordinator at {site.settings.url} combines the sites' results."
-    yield from screen.scope(site.settings)
+    yield from screen.scope(proposal)
 
 
 def processed(proposal: Proposal) -> Iterator[str]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import UTC, date, datetime
 from typing import Any, Self
 
 from ..._client.connections.coordinator import Coordinator
@@ -59,13 +60,16 @@ class WorkloadTerms:
     site: str | None
     # None if the site has never limited its consent.
     agreement: Agreement | None
+    # The sites that have yet to agree to the present purpose and end date. Only the owner is told.
+    needs_consent: Sequence[str]
 
     @classmethod
     def parse(cls, document: Mapping[str, Any]) -> Self:
         partners = [Partner(one["name"], one["kind"], one["status"], one["awaited"]) for one in document["partners"]]
         agreed = document["agreement"]
         agreement = agreed and Agreement(*(agreed[name] for name in Agreement.__dataclass_fields__))
-        return cls(document["owner"], document["purpose"], document["ends_on"], partners, document["site"], agreement)
+        stated = document["owner"], document["purpose"], document["ends_on"]
+        return cls(*stated, partners, document["site"], agreement, document.get("needs_consent") or ())
 
     @classmethod
     def fetch(cls, coordinator: Coordinator, workload_id: int) -> Self:
@@ -74,6 +78,18 @@ class WorkloadTerms:
     @property
     def others(self) -> list[Partner]:
         return [one for one in self.partners if one.name != self.site]
+
+    @property
+    def awaited(self) -> Sequence[str]:
+        """Return the sites that must still agree to the one that reads these terms."""
+        return next((one.awaited for one in self.partners if one.name == self.site), ())
+
+    @property
+    def covers_new_sessions(self) -> bool:
+        """Return whether the coordinator may invite the site that reads these terms to its next session."""
+        last_days = filter(None, (self.ends_on, last_agreed_day(self)))
+        has_ended = any(date.fromisoformat(day) < datetime.now(UTC).date() for day in last_days)
+        return not self.awaited and not has_ended and (self.agreement is None or self.agreement.is_current)
 
     def purpose_line(self) -> str:
         purpose = f'"{self.purpose}"' if self.purpose else "not stated"
@@ -89,9 +105,12 @@ class WorkloadTerms:
 
     def lines(self) -> Iterator[str]:
         yield from (self.purpose_line(), self.partners_line())
-        for own in self.partners:
-            if own.name == self.site and own.awaited:
-                yield screen_line(f"You get no model and no task until these sites agree: {short_list(own.awaited)}.")
+        if self.awaited:
+            yield screen_line(f"You get no model and no task until these sites agree: {short_list(self.awaited)}.")
+
+    def alone_line(self) -> str:
+        may = "may" if self.agreement is None or self.agreement.trains_alone else "may not"
+        return f"A session {may} select your site without the others."
 
     def questions(self, command: Sequence[str]) -> Iterator[str]:
         """Yield what the site has yet to decide. `command` is fed partners with the arguments that name the site."""
@@ -108,6 +127,19 @@ class WorkloadTerms:
                     f"A new partner, {partner.name}, would get the model that has your updates. To agree, run"
                     f" {shell_words(*command, '--agree', partner.name)}"
                 )
+
+
+def last_agreed_day(terms: WorkloadTerms | None) -> str | None:
+    """Return the day on which a consent ends. The workload's own end date is no promise, as its owner can move it."""
+    return terms.agreement.ends_on if terms and terms.agreement else None
+
+
+def consent_request(sites: Sequence[str]) -> str:
+    """Tell the owner which sites have yet to agree to a new purpose or end date."""
+    return (
+        "These sites stay out of new sessions until they agree to the purpose and the end date:"
+        f" {short_list(sites, limit=MAX_LISTED)}. Ask each to run fed partners ISLAND."
+    )
 
 
 def agree(coordinator: Coordinator, workload_id: int, agreement: Agreement) -> WorkloadTerms:

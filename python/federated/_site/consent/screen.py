@@ -33,6 +33,7 @@ from ..score_sums import MIN_PERSONS
 from ..settings import Settings
 from . import brief, fields, gaps, local_training, policy, public, wording
 from .forms import detail, full_form, screen_line, short_form, summary, terminal_form
+from .partners import last_agreed_day
 from .sent import Sent
 from .units import unit_word
 
@@ -88,11 +89,11 @@ def show(proposal: Proposal) -> None:
             *parties, *header, file, *overview, *full_form({"Tenants:": tenants, **sections}), *public.listing(settings)
         )
         say("", "Tensors:", *indented(tensor_lines(proposal.trial)))
-        say(*data.recipe.preview(data.largest.reading.examples, data.site.host_id), "", *scope(settings))
+        say(*data.recipe.preview(data.largest.reading.examples, data.site.host_id), "", *scope(proposal))
     elif size := terminal_size(sys.stdout):
         say(*parties, *terminal_screen(proposal, sent, [*header, *tenants, *chain(*sections.values())], size))
     else:
-        lines = [*parties, *overview, *header, *tenants, file, *chain(*sections.values()), *scope(settings)]
+        lines = [*parties, *overview, *header, *tenants, file, *chain(*sections.values()), *scope(proposal)]
         choice = " To send less, pass --share LIST or none." if gate.shared else ""
         say(*short_form([*lines, f"To read the full terms, add --dry-run.{choice}"]))
 
@@ -102,11 +103,13 @@ def terminal_screen(proposal: Proposal, sent: Sent, lines: list[str], size: os.t
     settings, shown = proposal.site.settings, proposal.data.largest
     notes, warnings = terminal_form(lines)
     disk = disk_space(settings, shown.recipe.folder, proposal.trial.size) if settings.spec.base else None
+    last_day = last_agreed_day(proposal.request.workload_terms)
+    period = f"until {last_day} or fed leave" if last_day else "until you run fed leave"
     last = [
         brief.sent_line(sent),
         brief.audience_line(sent),
         brief.cost_line(settings, proposal.trial, disk),
-        "You agree to the full terms (--dry-run) until you run fed leave. Nothing sent can be taken back.",
+        f"You accept the full terms (--dry-run) {period}. Nothing sent can be taken back.",
     ]
     # The question takes the last row.
     if len(list(fitted([*warnings, *last], size.columns))) >= size.lines:
@@ -136,16 +139,20 @@ def terms(proposal: Proposal, sent: Sent) -> dict[str, list[str]]:
     }
 
 
-def scope(settings: Settings) -> Iterator[str]:
+def scope(proposal: Proposal) -> Iterator[str]:
     """Say how long the consent lasts, and how to end it."""
+    settings, stated = proposal.site.settings, proposal.request.workload_terms
     condition = "if they train nothing" if settings.validate_only else "with any number of rounds"
     covered = "evaluations" if settings.validate_only else "sessions"
+    last_day = last_agreed_day(stated)
+    period = f"until {last_day}, or until you run fed leave" if last_day else "until you run fed leave"
     yield summary(
-        f"Your consent covers all later sessions of this workload, {condition}, until you run fed leave.",
-        f"Your consent covers all later {covered} of this workload until you run fed leave."
-        " You cannot take back what was sent.",
+        f"Your consent covers all later sessions of this workload, {condition}, {period}.",
+        f"Your consent covers all later {covered} of this workload {period}. You cannot take back what was sent.",
     )
     yield detail("It is bound to the purpose, the end date and the partners as fed partners shows them.")
+    if stated and not settings.validate_only:
+        yield detail(stated.alone_line())
     yield detail("Leaving does not take back the updates and results that you have sent.")
 
 
@@ -311,7 +318,8 @@ def exposure(settings: Settings, rules: Mapping[str, Any]) -> Iterator[str]:
         yield detail(f"The coordinator's administrators can read {updates}, unless a session uses secure aggregation.")
         if rules.get("min_cohort", 1) < 2:
             yield detail(
-                "You may be the only site in a session. In that case, the session's model reveals your update."
+                "You can end up as the only site in a round, if the others are offline, decline or have not joined."
+                " The model then reveals your update."
             )
     yield detail("Anyone who gets the model can pass it on, for example to a parent coordinator and its sites.")
     if settings.is_always_noisy:
