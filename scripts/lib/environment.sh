@@ -24,7 +24,8 @@ die_without() {
 	if command -v micromamba >/dev/null; then
 		die "found no $1, and micromamba could not fetch it from conda-forge. Check your proxy, or put it on the PATH"
 	fi
-	die "found no $1. Put it on the PATH, or install micromamba, with which this script fetches it:"$'\n'"  $(micromamba_line)"
+	die "found no $1. Put it on the PATH, or install micromamba:"$'\n'"  $(micromamba_line)"$'\n'"Then run" \
+		"this command again. With micromamba, it fetches $1."
 }
 
 micromamba_line() {
