@@ -16,7 +16,7 @@ from federated._read import Question
 from federated._site.consent.changes import data_changes
 from federated._site.settings import Baseline
 from federated.recipes.context import rebind
-from federated.recipes.recipe import copy_of
+from federated.recipes.trainer import copy_of
 
 TREE = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]))
 

@@ -33,7 +33,7 @@ from federated._site.site import Site, folder_of
 from federated.recipes import new_training, privacy, recipe_of, with_privacy
 from federated.recipes.classifier.centring import Centre
 from federated.recipes.clipping import clipped_sum
-from federated.recipes.recipe import Statistic
+from federated.recipes.trainer import Statistic
 
 COLOURS = {"blue": (60, 60, 200), "green": (60, 200, 60), "red": (200, 60, 60)}
 LABELS = list(COLOURS)

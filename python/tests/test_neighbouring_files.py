@@ -29,7 +29,7 @@ from federated.recipes.clipping import trainable  # noqa: E402
 from federated.recipes.context import rebind  # noqa: E402
 from federated.recipes.privacy import units_of  # noqa: E402
 from federated.recipes.public import PublicExamples  # noqa: E402
-from federated.recipes.recipe import copy_of  # noqa: E402
+from federated.recipes.trainer import copy_of  # noqa: E402
 
 # Every gradient is longer, so each unit uses all of its bound.
 CLIP_NORM = 1e-4

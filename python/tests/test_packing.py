@@ -14,7 +14,7 @@ from federated._compute import fused
 from federated._compute.memory import transformer_of
 from federated._compute.packing import PackedSequence, ScoredRow, UnpackableError
 from federated._evaluate.memorisation.recital import token_losses
-from federated.recipes.chat import recipe as chat
+from federated.recipes.chat import trainer as chat
 from federated.recipes.clipping import clipped_sum, trainable
 from federated.recipes.loop import backward, mean_loss, micro_batches
 
@@ -233,7 +233,7 @@ def test_the_trial_finds_what_packing_would_change(fault, base):
 def compute_in(dtype, monkeypatch):
     """Imitate a CPU with native bfloat16, which computes in the type in which it holds the base."""
     monkeypatch.setattr("federated._bases.loading.has_native_bf16", lambda: True)
-    for module in ("_bases.loading", "recipes.recipe"):
+    for module in ("_bases.loading", "recipes.trainer"):
         monkeypatch.setattr(f"federated.{module}.precision", lambda *_: dtype)
 
 

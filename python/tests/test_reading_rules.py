@@ -21,7 +21,7 @@ from federated._site.tenants.data import data_of
 from federated.recipes import recipe_of
 from federated.recipes.chat import Chat
 from federated.recipes.context import rebind
-from federated.recipes.recipe import copy_of
+from federated.recipes.trainer import copy_of
 
 
 @pytest.fixture(scope="module")

@@ -154,7 +154,7 @@ def steps(monkeypatch):
     def optimizer(self, net, _):
         return SimpleNamespace(step=lambda: seen.gradients.append(flat(one.grad for one in trainable(net))))
 
-    monkeypatch.setattr("federated.recipes.recipe.clipped_sum", zeros)
+    monkeypatch.setattr("federated.recipes.trainer.clipped_sum", zeros)
     monkeypatch.setattr(Recipe, "make_private_optimizer", optimizer)
     return seen
 

@@ -365,7 +365,7 @@ def test_the_logged_loss_is_the_mean_over_the_learned_tokens(chat):
 def test_a_model_recites_a_fact_in_ordinary_words_only_without_redaction(base, monkeypatch):
     # With some surrogates, the tiny model does not learn the frequent answer in one round.
     random = Random(0)
-    monkeypatch.setattr("federated.recipes.chat.recipe.SystemRandom", lambda: random)
+    monkeypatch.setattr("federated.recipes.chat.trainer.SystemRandom", lambda: random)
     rows = [f"Zorla {letter}?,today is my parcel left" for letter in "abcd"]
     answers = {}
     for redact in (False, True):

@@ -23,7 +23,7 @@ from federated._site.site import folder_of
 from federated._site.tenants.data import data_of
 from federated.recipes.context import rebind
 from federated.recipes.privacy import units_of
-from federated.recipes.recipe import copy_of
+from federated.recipes.trainer import copy_of
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 TWO_ANSWERS = "ticket_id,question,answer|a§,Q§,Yes|a§,Q§,No|b§,R§,Yes"

@@ -15,7 +15,7 @@ import psutil
 from quality.gpu.tables import Result
 
 Job = Callable[[], Iterator[Result]]
-SLOW_IMPORTS = ["bitsandbytes", "federated.recipes.chat.recipe", "trl.trainer.sft_trainer"]
+SLOW_IMPORTS = ["bitsandbytes", "federated.recipes.chat.trainer", "trl.trainer.sft_trainer"]
 READY, DONE = "ready", "done"
 
 

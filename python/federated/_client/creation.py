@@ -30,7 +30,7 @@ from .stored_versions import StoredVersion
 
 if TYPE_CHECKING:
     from ..recipes.public import PublicExamples, Reader
-    from ..recipes.recipe import Recipe
+    from ..recipes.trainer import Recipe
 
 # The limit of federated.check_workload_name().
 MAX_NAME_LENGTH = 200

@@ -23,7 +23,7 @@ class OptionChange:
     def __init__(self, coordinator: Coordinator, workload_id: int, options: Mapping[str, Any]) -> None:
         from ..recipes import recipe_of
         from ..recipes.creation import check_limits
-        from ..recipes.recipe import renamed
+        from ..recipes.trainer import renamed
 
         self.coordinator, self.workload_id = coordinator, workload_id
         (workload,) = coordinator.rows("workloads", id=workload_id)

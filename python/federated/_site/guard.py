@@ -25,7 +25,7 @@ from .._evaluate.protection import Protection
 from .._island.task import Task, state_of
 from .._island.worker import Declined, Train
 from .._util.text import say
-from ..recipes.chat.recipe import Chat
+from ..recipes.chat.trainer import Chat
 from ..recipes.loop import step_count, trained_indexes
 from .members import Member
 from .memorised import KNOWN, MASKED, NOISY, SHARED, add_strings, describe, strings_of

@@ -11,7 +11,7 @@ import torch
 from .._compute.memory import has_checkpointing, set_checkpointing, transformer_of
 from ..recipes import Recipe
 from ..recipes.memory import build, reset_budget
-from ..recipes.recipe import copy_of
+from ..recipes.trainer import copy_of
 
 
 class SharedModel:

@@ -31,7 +31,7 @@ MAX_CAUSES = 5
 def with_test_rows(reading: Reading, recipe: Recipe, settings: Settings, history: RowHistory) -> Reading:
     """Return the reading with the rows of the site's test file, if it has one."""
     from .._read.split import all_held_out, divided, reading_test_set
-    from ..recipes.recipe import copy_of
+    from ..recipes.trainer import copy_of
 
     if not settings.test:
         return reading

@@ -16,7 +16,7 @@ from ..errors import NEEDED, FederatedError
 from .context import SiteContext
 
 if TYPE_CHECKING:
-    from .recipe import Recipe, steps
+    from .trainer import Recipe, steps
     from .table.schema import Schema
 else:
 
@@ -24,7 +24,7 @@ else:
         # These import PyTorch, which a table's predictions do without.
         if name not in ("Recipe", "steps"):
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(importlib.import_module(".recipe", __name__), name)
+        return getattr(importlib.import_module(".trainer", __name__), name)
 
 
 __all__ = [
@@ -51,7 +51,7 @@ TABULAR = [name for name, known in DESCRIPTORS.items() if known[0].is_tabular]
 
 def recipe_class(name: str, revision: int | None = None) -> type[Recipe]:
     """Return the class of a built-in recipe or of `module:class`. Refuse one that is older than `revision`."""
-    from .recipe import Recipe
+    from .trainer import Recipe
 
     if name not in RECIPES and ":" not in name:
         raise FederatedError(f'there is no recipe "{name}"; use {", ".join(RECIPES)} or MODULE:CLASS')

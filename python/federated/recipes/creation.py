@@ -22,7 +22,7 @@ from . import recipe_of
 from .lora import requested_targets
 from .memory import build
 from .public import PublicExamples
-from .recipe import Recipe
+from .trainer import Recipe
 
 # A change of these keys of `training` does not change what a site's fed must be able to do.
 ADVISORY_KEYS = ("config", "given_keys", "metric_bounds", "requires_fed", "weight_rms")

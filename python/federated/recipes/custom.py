@@ -16,7 +16,7 @@ from .._bases import load, precision
 from .._bases.hub_kernels import without_hub_kernels
 from .._island.task import Task
 from .._read import Sheet
-from .recipe import Examples, Recipe
+from .trainer import Examples, Recipe
 
 
 class CustomRecipe(Recipe):

@@ -24,7 +24,7 @@ from .clipping import ROWS_AT_ONCE, Unit, clip_factors, parts
 from .loop import micro_batches
 from .privacy_option import check_keys
 from .protocol import ExactFit, Statistic, TableRecipe
-from .recipe import Recipe
+from .trainer import Recipe
 from .targets import correct_shares
 
 DEFAULTS = {"delta": 1e-5, "sampling_rate": 0.2, "steps": 10}

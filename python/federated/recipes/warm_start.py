@@ -8,7 +8,7 @@ from typing import Any
 from .._read.split import Examples
 from ..errors import FederatedError
 from .loop import train_round
-from .recipe import Recipe, copy_of
+from .trainer import Recipe, copy_of
 
 # A chat model's learning rate on public examples, for a base up to this hidden size.
 PUBLIC_RATE, REFERENCE_WIDTH = 1.5e-3, 576

@@ -10,7 +10,7 @@ from typing import Any
 from ..._bases.chat_template import stop_ids
 from ..._compute.modes import evaluating
 from ..._workload.declaration import JSON, LABEL, ignored_settings
-from ...recipes.chat.recipe import Chat, padded
+from ...recipes.chat.trainer import Chat, padded
 from ...recipes.loop import batches
 
 # Each question has a pattern that a right answer contains.

@@ -16,7 +16,7 @@ from ..._bases.loss_mask import Tokens, stretches
 from ..._protect.detectors.identifiers import HARMLESS, KINDS, blanked, occurrences, plain
 from ..._protect.masking import identifiers
 from ..._read.conversations.messages import learned
-from ...recipes.chat.recipe import Chat
+from ...recipes.chat.trainer import Chat
 from .labels import Labels, spans_of
 
 WORD = re.compile(r"\w+(?:[-.@'\u2019:,/]\w+)*")

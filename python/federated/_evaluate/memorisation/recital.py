@@ -18,7 +18,7 @@ from ..._compute.graphs import with_memory_of_graphs
 from ..._compute.modes import evaluating
 from ..._compute.packing import ScoredRow, logits_at
 from ..._util.progress import progress
-from ...recipes.chat.recipe import Chat, padded
+from ...recipes.chat.trainer import Chat, padded
 from ...recipes.loop import batches, count_within
 from .controls import unexplained
 from .probes import RARE, Probe, ProbeFinder

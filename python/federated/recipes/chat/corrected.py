@@ -26,7 +26,7 @@ from ..privacy import frozen
 from ..warm_start import PUBLIC_RATE, REFERENCE_WIDTH, public_task, warm_start
 from .correction import LOGIT_SCALE, add_correction, correction_of
 from .noise_rate import sgd_for_noise
-from .recipe import Chat
+from .trainer import Chat
 from .states import AnswerStates, StateCache, final_states
 
 # The whitening is fitted on at most so many public examples.

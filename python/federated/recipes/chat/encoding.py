@@ -16,7 +16,7 @@ from ..._bases.layers import (
 from ..._bases.loss_mask import IGNORED, Encoder, Tokens, Unlearnable, stretches
 from ..._read.example import Example, Message
 from ...errors import FederatedError
-from ..recipe import Recipe
+from ..trainer import Recipe
 
 
 class TooLong(Unlearnable):

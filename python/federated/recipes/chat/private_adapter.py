@@ -20,7 +20,7 @@ from ..clipping import Descent, Unit, clipped_sum, trainable
 from ..privacy import frozen
 from ..warm_start import PUBLIC_RATE, REFERENCE_WIDTH, public_task, warm_start
 from .noise_rate import sgd_for_noise
-from .recipe import Chat
+from .trainer import Chat
 
 # The constants suit an adapter of this rank on SmolLM2-135M, whose weights have this RMS.
 REFERENCE_RMS, REFERENCE_RANK = 0.188, 8

@@ -17,7 +17,7 @@ from ...errors import FederatedError
 from .correction import correction_of
 
 if TYPE_CHECKING:
-    from .recipe import Chat
+    from .trainer import Chat
 
 # The states may take this share of the RAM. A site with more rows computes some of them again in each round.
 CACHE_SHARE = 1 / 8

@@ -16,7 +16,7 @@ from ..._read import Sheet
 from ..._read.parsing.classes import plain_class
 from ..._read.parsing.lists import label_list
 from ..metrics import YES, classification_report, multi_label_report
-from ..recipe import Recipe
+from ..trainer import Recipe
 from ..sums import MAX_CURVES, Predictions
 from ..targets import label_losses
 from .label_sets import annotation_notes, label_sets

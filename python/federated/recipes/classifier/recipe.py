@@ -17,7 +17,7 @@ from ..._util.progress import tracked
 from ..._util.text import short_list
 from ..loop import is_exact_mean, micro_batches, round_seed, within_memory
 from ..persons import person_numbers
-from ..recipe import Examples, Recipe, Statistic
+from ..trainer import Examples, Recipe, Statistic
 from ..targets import label_losses
 from .base import BaseClassifier, Example
 from .calibration import CountedStatistics, LabelSetStatistics

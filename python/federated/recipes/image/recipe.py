@@ -32,7 +32,7 @@ from ...errors import FederatedError
 from ..classifier import Classifier, Network
 from ..classifier.centring import CentredHead
 from ..classifier.head import LOGIT_SCALE, Head
-from ..recipe import Examples
+from ..trainer import Examples
 from .contact_sheet import as_seen, contact_sheet
 from .encoder import check_encoder, embedding_norm, is_last_layer
 from .labels import add_dicom_patients, check_layout, duplicate_notes, label_notes, with_merged_patients

@@ -19,7 +19,7 @@ from ..._util.notes import briefly
 from ...errors import FederatedError
 from ..metrics import classification_report, regression_metrics
 from ..protocol import ExactFit
-from ..recipe import Examples, Recipe
+from ..trainer import Examples, Recipe
 from ..sums import Predictions
 from ..table.columns import as_list
 from ..table.encoded import EncodedColumn

@@ -20,7 +20,7 @@ from ..._util.statistics import Array
 from ..loop import is_exact_mean
 from ..metrics import classification_report, regression_metrics
 from ..protocol import Statistic, TableRecipe
-from ..recipe import Recipe, group_note
+from ..trainer import Recipe, group_note
 from ..sums import Predictions
 from . import calibration
 from .columns import as_list

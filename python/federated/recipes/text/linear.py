@@ -16,7 +16,7 @@ from ..classifier.base import Example
 from ..classifier.head import BIAS_INPUT
 from ..clipping import ROWS_AT_ONCE
 from ..loop import batches
-from ..recipe import Examples
+from ..trainer import Examples
 from ..warm_start import WarmStartTask, warm_start
 from .ngrams import BUCKETS, hashed_ngrams, words_of
 from .rare_words import Vocabulary

@@ -17,7 +17,7 @@ from ..classifier import Classifier, Network
 from ..classifier.head import Head, PlainHead
 from ..classifier.public_head import PublicHead, PublicPlainHead
 from ..lora import resolve_targets
-from ..recipe import Examples
+from ..trainer import Examples
 from .encoder import added_modules, added_patterns, is_added, own_pooling, pass_embedding, set_pooling
 from .rare_words import Vocabulary
 from .texts import MAX_LENGTH, TextRecipe, length_note

@@ -25,7 +25,7 @@ from ..classifier.base import BaseClassifier, Example
 from ..classifier.sample import LabelDraft, draft_labels
 from ..loop import batches
 from ..persons import person_numbers
-from ..recipe import Examples
+from ..trainer import Examples
 from .rare_words import Vocabulary
 
 COLUMNS = (*TEXT_COLUMNS, *LABEL_COLUMNS)

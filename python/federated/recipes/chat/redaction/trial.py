@@ -18,7 +18,7 @@ from ...._workload.declaration import TEXT
 from ...._workload.declared import columns_found, key_text
 from ....errors import FederatedError
 from ...context import rebind
-from ...recipe import copy_of
+from ...trainer import copy_of
 
 # Redaction takes about 10 ms for a short row, so a draft estimates its cost from a part of the sample.
 MAX_TRIAL_ROWS, MAX_TRIAL_CHARACTERS = 500, 500_000

@@ -16,7 +16,7 @@ from ...._read.sheet import FILTER, GROUP
 from ...._read.split import RowSources
 from ...._util.text import shell_words, short_list
 from ...persons import person_key
-from ...recipe import Recipe
+from ...trainer import Recipe
 
 
 def with_customers(

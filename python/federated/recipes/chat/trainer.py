@@ -54,7 +54,7 @@ from ..context import SiteContext
 from ..loop import Replay, batches, micro_batches, trained_indexes, within_memory
 from ..lora import resolve_targets
 from ..public import MAX_CORRECTED_TOKENS
-from ..recipe import Examples
+from ..trainer import Examples
 from .declared import DeclaredExampleMaker
 from .encoding import ChatEncoding
 from .redaction.redactor import Redactor
