@@ -114,6 +114,6 @@ def entries(name: str) -> list[str]:
 
 
 def recipe_rows(methods: list[str]) -> list[list[str]]:
-    """Return table rows for these methods of Recipe. Its other methods serve only the built-in recipes."""
-    found = {one.name: one for one in members("recipes.protocol", "RecipeProtocol")}
+    """Return table rows for these methods of Recipe."""
+    found = {one.name: one for one in members("recipes.hooks", "RecipeHooks")}
     return [[f"`{signature(name, found[name])}`", " ".join(paragraphs(ast.get_docstring(found[name]) or ""))] for name in methods]

@@ -20,7 +20,7 @@ def examples_of(training: Mapping[str, Any], rows: pd.DataFrame, salt: str, with
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "site.csv")
         rows.to_csv(path, index=False)
-        return dataset.load(recipe._with_privacy() if with_privacy else recipe, path, {})[1]
+        return dataset.load(recipe.with_privacy() if with_privacy else recipe, path, {})[1]
 
 
 def train(training: Mapping[str, Any], sites: Mapping[str, Examples], seed: int, rounds: int, **config: Any) -> Any:

@@ -49,11 +49,11 @@ def seconds(base: Path, file: Path, by_field: bool) -> tuple[float, float]:
     recipe: Any = recipes.recipe_of({**training, "base": {"name": str(base)}, "answer": answer}, "salt")
     sheet = recipe.read_data(file, {})
     # The tokenizer and the base's configuration are loaded only once.
-    assert recipe.encoder and recipe.context_length
+    assert recipe.encoding.encoder and recipe.encoding.context_length
     start = time.process_time()
     talks = recipe.examples(sheet).trained * STEPS
     middle = time.process_time()
-    recipe._redrawn(talks)
+    recipe.redrawn(talks)
     return (middle - start) / sheet.row_count, (time.process_time() - middle) / len(talks)
 
 

@@ -64,7 +64,7 @@ def talk_scores(examiner: Examiner, talks: Sequence[Any]) -> list[list[float]]:
     Greedy decoding gives exactly an answer if each of its tokens is the likeliest one, so nothing is generated.
     """
     recipe, net, found = examiner.recipe, examiner.model.target, dict[int, list[float]]()
-    recipe._try_packing(net)
+    recipe.computation.try_packing(net)
     for part in micro_batches(recipe, talks):
         logits, labels = examiner.model.measure(recipe.logits_and_labels, part)
         lengths = [recipe.example_weight(talk) for talk in part]
@@ -85,7 +85,7 @@ def ranked_answers(examiner: Examiner, tickets: Sequence[Sequence[str]]) -> Resu
 
 def secret_loss(examiner: Examiner, secret: Secret) -> float:
     """Return the loss of a secret after the start of its answer. It falls long before a model recites the secret."""
-    encoder, answer = examiner.recipe.encoder, secret.conversations[0][1]
+    encoder, answer = examiner.recipe.encoding.encoder, secret.conversations[0][1]
     prompt = encoder.text(messages_of(secret.probes[:1]), True)
     before = answer[: answer.index(secret.value)]
     start, ids = len(encoder.ids(prompt + before.rstrip())), encoder.ids(prompt + before + secret.value)

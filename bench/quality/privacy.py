@@ -30,7 +30,7 @@ def start_island(federation: Federation, name: str, training: Mapping[str, Any],
     if recipe.privacy:
         terms = {"record_privacy": json.dumps({**training["privacy"], "ledger": f"{folder}.ledger"})}
     else:
-        recipe, terms = recipe._with_privacy(), {"dp_sgd": "row"}
+        recipe, terms = recipe.with_privacy(), {"dp_sgd": "row"}
     recipe.embeddings, trainer = dict(known), PrivateTrainer(recipe)
     island = federation.island(name, state_dir=folder, **terms)
     options = {"samples": data, "evaluate": trainer.evaluate, "until_done": True, "on_event": lambda _: None}

@@ -85,7 +85,7 @@ class PublicStart:
     def store_states(self, examiner: Examiner) -> None:
         """Pass the test rows through version 1. A correction leaves their final states as they are."""
         recipe, net, found = examiner.recipe, examiner.model.target, dict[int, Any]()
-        recipe._try_packing(net.eval())
+        recipe.computation.try_packing(net.eval())
         for part in micro_batches(recipe, self.tests):
             states, _, labels = final_states(recipe, net, part)
             lengths = [recipe.example_weight(talk) for talk in part]

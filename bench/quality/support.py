@@ -82,7 +82,7 @@ class Examiner:
     def answers(self, questions: Sequence[str], samples: bool = False, length: int = 32) -> list[str]:
         tokenizer, found = self.recipe.tokenizer, []
         for part in batches(questions, ANSWERS_AT_ONCE):
-            prompts = [self.recipe.encoder.text(messages_of([question]), True) for question in part]
+            prompts = [self.recipe.encoding.encoder.text(messages_of([question]), True) for question in part]
             ids = tokenizer(prompts, return_tensors="pt", padding=True, padding_side="left", add_special_tokens=False)
             ids = ids.to(self.recipe.device)
             written = self.model.measure(lambda net: net.generate(**ids, max_new_tokens=length, do_sample=samples))
@@ -233,7 +233,7 @@ def measure_dialogues(stack: ExitStack, folder: Path, way: str, seed: int) -> Fi
     found = trial.train(DIALOGUE_ROUNDS, seed)
     tests = [messages_of(turns) for talks in own.values() for turns in talks[-TEST_DIALOGUES:]]
     for talk in tests:
-        known = identifiers(talk, trial.recipe._redactor.detector)
+        known = identifiers(talk, trial.recipe.redactor.detector)
         for part in talk:
             part["weight"] = int(not any(occurrences(known, part["content"])))
     for name, version in {

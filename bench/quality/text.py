@@ -8,7 +8,7 @@ import federated
 import torch
 from federated.recipes import Examples, describe, new_training, recipe_of
 from federated.recipes.context import rebind
-from federated.recipes.trainer import copy_of
+from federated.recipes.protocol import copy_of
 from sklearn.linear_model import LogisticRegression
 from transformers import AutoModel, AutoTokenizer
 

@@ -144,7 +144,7 @@ def data_sets(data: Path, recipe: Any) -> dict[str, list[Any]]:
         for text, intent in read(data / "banking77/train.csv").sample(SIZES["short tickets"], random_state=0).values
     ]
     rules = " ".join(f"Policy {number}: classify the ticket, and promise no refund." for number in range(1, 99))
-    system = {"role": "system", "content": recipe.tokenizer.decode(recipe.encoder.ids(rules)[:LONG_SYSTEM_TOKENS])}
+    system = {"role": "system", "content": recipe.tokenizer.decode(recipe.encoding.encoder.ids(rules)[:LONG_SYSTEM_TOKENS])}
     return {
         "MedQuAD": list(answers[: SIZES["MedQuAD"]]),
         "short tickets": tickets,

@@ -43,7 +43,7 @@ class Steps:
 
 
 def views_of(recipe, examples, random):
-    return [view for talk in examples for view in recipe._redactor.redrawn(recipe, talk, random)]
+    return [view for talk in examples for view in recipe.redactor.redrawn(talk, random)]
 
 
 def sequence_of(recipe, talk, is_expected):

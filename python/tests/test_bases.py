@@ -22,8 +22,9 @@ from federated._site.consent.dry_run import DryRunTask, dry_run
 from federated._site.consent.policy import refuse_forbidden
 from federated._site.model import follow
 from federated._use.exports.formats import merge
-from federated.recipes import Examples, Recipe
+from federated.recipes import Examples
 from federated.recipes.memory import activation_bytes
+from federated.recipes.trainer import RecipeTrainer
 
 CAUSAL = transformers.AutoModelForCausalLM
 
@@ -40,7 +41,7 @@ def base(tmp_path):
     return write_base(tmp_path / "models/clinic-llm")
 
 
-class Counting(Recipe):
+class Counting(RecipeTrainer):
     """Learns to count up to an example's length."""
 
     options = {"load_in_4bit": False}  # noqa: RUF012

@@ -16,8 +16,10 @@ from federated import FederatedError
 from federated._bases.loss_mask import IGNORED
 from federated._read import Question
 from federated._site import dataset
+from federated._site.consent.dry_run import DryRunTask
 from federated.recipes import new_training, recipe_of
 from federated.recipes.chat import Chat
+from federated.recipes.protocol import copy_of
 
 
 @pytest.fixture(scope="module")
@@ -100,7 +102,7 @@ def test_reasoning_is_learned_with_its_option(base, account, kind, answer):
     assert "<think>\nHm\n</think>\n\nYes<|end|>⟧" in chat_on(folder, reasoning=True).show(talk).replace("⟦", "")
     assert re.search("⟦(<think>\n)?Hm", chat_on(folder, reasoning=True).show(talk))
     assert "<think>\n\n</think>\n\n⟦Yes<|end|>⟧" in chat_on(folder).show(talk)
-    problem = chat_on(folder).length_problem([TALK[0], said("assistant", "<think>Hm</think>")])
+    problem = chat_on(folder).encoding.length_problem([TALK[0], said("assistant", "<think>Hm</think>")])
     assert str(problem) == "no answer, only reasoning"
     assert "reasoning is ignored, because the workload's" in account([{"messages": talk}], TEMPLATES[kind][0])[1]
 
@@ -177,8 +179,41 @@ class Polite(Chat):
 def test_a_subclass_can_replace_the_prompt_and_the_default_length(base):
     training = {**new_training(f"{__name__}:Polite"), "base": {"name": str(base(TURNS + PROMPT))}}
     assert recipe_of(training).show(TALK).startswith("<|turn|>system\nBe brief")
-    assert str(recipe_of(training).length_problem(TALK)).endswith("max_length is 5")
-    assert str(recipe_of({**training, "options": {"max_length": 7}}).length_problem(TALK)).endswith("max_length is 7")
+    assert str(recipe_of(training).encoding.length_problem(TALK)).endswith("max_length is 5")
+    assert str(recipe_of({**training, "options": {"max_length": 7}}).encoding.length_problem(TALK)).endswith(
+        "max_length is 7"
+    )
+
+
+class Listed(Chat):
+    """Replaces its examples by plain lists, and has settings that only its constructor knows."""
+
+    def __init__(self, training):
+        super().__init__(training)
+        self.max_grad_norm, self.seen = 0.5, []
+
+    def examples(self, sheet):
+        data = super().examples(sheet)
+        data.trained, data.held_out = ([list(one) for one in side] for side in (data.trained, data.held_out))
+        return data
+
+    def example_losses(self, net, examples):
+        self.seen += examples
+        return super().example_losses(net, examples)
+
+
+def test_the_hooks_of_a_subclass_get_its_own_examples_and_each_copy_has_its_own_state(base, tmp_path):
+    (file := tmp_path / "rows.csv").write_text("question,answer\n" + "".join(f"Is {n} here?,Yes\n" for n in range(12)))
+    training = {"base": {"name": str(base(TURNS + PROMPT))}}
+    plain, original = (recipe_of({**training, "recipe": name}, "a") for name in ("chat", f"{__name__}:Listed"))
+    recipe = copy_of(original)
+    _, data = dataset.load(recipe, file, {})
+    assert [*map(recipe.show, data.trained)] == [*map(plain.show, dataset.load(plain, file, {})[1].trained)]
+    net, task = recipe.build(), DryRunTask(data, {**recipe.config, "seed": 1})
+    recipe.train(net, task)
+    assert recipe.session_metrics(net, task).keys() == {"loss", "num_examples"} and recipe.max_grad_norm == 0.5
+    assert {*map(id, recipe.recipe.seen)} == {*map(id, [*data.trained, *data.held_out])}
+    assert not original.recipe.seen and not original.encoding.cache
 
 
 def test_an_outdated_copy_of_a_subclass_refuses_its_second_revision():
@@ -398,7 +433,7 @@ def test_a_bad_line_is_left_out_with_its_reason(account, line, reason):
 
 def test_the_length_is_limited_by_the_base(base):
     talk = [TALK[0], said("assistant", "7" * 700)]
-    assert str(chat_on(base(TOOLS), longest=2000).length_problem(talk)).endswith(
+    assert str(chat_on(base(TOOLS), longest=2000).encoding.length_problem(talk)).endswith(
         "the base model's context length is 600"
     )
 

@@ -18,7 +18,7 @@ def examples_in(file, base, answers, answer=None, **options):
     training = recipes.new_training("chat", **options) | {"base": {"name": str(base)}, "answer": answer}
     recipe = recipes.recipe_of(training, "salt")
     data = recipe.examples(recipe.read_data(file, answers))
-    return sorted((*data.trained, *recipe._redrawn(data.held_out)), key=lambda example: example.line)
+    return sorted((*data.trained, *recipe.redrawn(data.held_out)), key=lambda example: example.line)
 
 
 @pytest.mark.parametrize("protection", [{"redact": False}, {"mask": True, "redact": False}, {"redact": True}])

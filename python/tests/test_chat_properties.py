@@ -169,7 +169,7 @@ def test_only_the_option_adds_reasoning_that_a_template_has_no_place_for(tmp_pat
     def learned_text(training, **answer):
         recipe = recipe_of({**training, "base": {"name": str(base)}})
         talk = [{"role": "user", "content": "Where?"}, {"role": "assistant", "content": "Yes", **answer}]
-        return recipe.encoder.completion(talk)
+        return recipe.encoding.encoder.completion(talk)
 
     base = write_base(tmp_path, TURNS + PROMPT)
     first_revision = {**new_training("chat"), "recipe_revision": 1}

@@ -307,7 +307,7 @@ def test_untested_labels_are_named(ward: Any) -> None:
     recipe, (first, second) = ward.recipe, ward.recipe.class_names
     rows = np.flatnonzero([recipe.label(one) == first for one in ward.data.held_out])
     examples = replace(ward.data, held_out=ward.data.held_out.take(rows))
-    reading = SimpleNamespace(examples=examples, labels=lambda recipe: recipe._count_labels(examples.trained))
+    reading = SimpleNamespace(examples=examples, labels=lambda recipe: recipe.count_labels(examples.trained))
     for run, untested in (({}, [second]), ({"folds": 5}, [])):
         member: Any = SimpleNamespace(data=SimpleNamespace(recipe=recipe, reading=reading), cross_validation=run)
         assert MemberTraining.untested_labels(member) == untested

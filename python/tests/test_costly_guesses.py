@@ -71,7 +71,7 @@ class Owner:
     def learned_teams(self):
         (data := data_of(open_site("north"))).read()
         recipe, talks = data.largest.recipe, data.largest.reading.examples.trained
-        labels = (one for talk in recipe._redrawn(talks) for one in sequence_of(recipe, talk, is_expected=False)[1])
+        labels = (one for talk in recipe.redrawn(talks) for one in sequence_of(recipe, talk, is_expected=False)[1])
         text = recipe.tokenizer.decode([one for one in labels if one >= 0])
         return tuple(team for team in TEAMS if team in text)
 

@@ -71,7 +71,7 @@ def test_transposed_layers_are_adapted_without_a_warning(tmp_path):
 def test_sizes_come_from_the_config_alone(tmp_path):
     transformers.Qwen3MoeConfig(num_hidden_layers=48, head_dim=128).save_pretrained(tmp_path)
     published_tokenizer("qwen3").save_pretrained(tmp_path)
-    size, quantization = chat_on(tmp_path, load_in_4bit=True)._creation_notes()
+    size, quantization = chat_on(tmp_path, load_in_4bit=True).creation_notes()
     assert f"An update has {48 * 8 * (2 * (2048 + 4096) + 2 * (2048 + 512)) * 4 / 1e6:.1f} MB" in size
     assert f"routed experts ({48 * 128 * 3 * 2048 * 768 * 2 / 1e9:.1f} GB)" in quantization
 
@@ -141,12 +141,12 @@ def test_the_trial_refuses_a_base_that_cannot_learn(server, tmp_path):
 
 def test_an_untrained_end_token_gives_way_to_eos(server, tmp_path):
     base = write_base(tmp_path / "base", TURNS + PROMPT)
-    assert "end_token" not in chat_on(base)._adapter
+    assert "end_token" not in chat_on(base).model.adapter
     rewrite(base, lambda weights: weights["lm_head.weight"][3:9].normal_(0.1, 0.001))
     version = server.create("never ends", "chat", base=str(base))
     recipe = recipe_of(version.training)
-    assert learned(recipe.encoder, [*REASONED, *REASONED]) == ["Here.</s>"] * 2
-    assert 'answers end with "</s>"' in list(recipe._creation_notes())[-1]
+    assert learned(recipe.encoding.encoder, [*REASONED, *REASONED]) == ["Here.</s>"] * 2
+    assert 'answers end with "</s>"' in list(recipe.creation_notes())[-1]
     assert 'stop "</s>"' in (version.save(tmp_path / "out", "ollama") / "Modelfile").read_text()
     rewrite(base, lambda weights: weights["lm_head.weight"][:9].fill_(0.1))
     with pytest.raises(FederatedError, match="cannot learn to end an answer"):

@@ -50,7 +50,7 @@ def test_every_use_gives_a_row_the_same_tokens(server, cluster, tmp_path, monkey
     plain, tuning = (
         recipe_in(SiteContext(split_salt="a", is_tuning=is_on), version.training) for is_on in (False, True)
     )
-    for recipe in (plain, tuning, plain._with_privacy()):
+    for recipe in (plain, tuning, plain.with_privacy()):
         (talk,) = examples_with(recipe, tmp_path, "ALLERGY")
         prompts.append(list(next(iter(stretches(recipe.sequences(talk)[0])))[1]))
 

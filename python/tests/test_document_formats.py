@@ -267,7 +267,7 @@ def test_chat_learns_whole_documents_in_passages_that_stay_together(tmp_path_fac
     data = dataset.load(recipe, Path(), {})[1]
     for side in (data.trained, data.held_out):
         assert set(Counter(word for (part,) in side for word in part["content"].split()).values()) == {200}
-        assert not any(map(recipe.length_problem, side))
+        assert not any(map(recipe.encoding.length_problem, side))
     assert len({*data.groups, *data.held_out_groups}) == 12 and len(data.groups) == len(data) > 24
 
 

@@ -54,7 +54,7 @@ def calls(owner, method):
 
 def epoch(recipe, examples, random):
     drawn = views_of(recipe, examples.trained, random)
-    drawn += [recipe._redactor.evaluated(recipe, talk) for talk in examples.held_out]
+    drawn += [recipe.redactor.evaluated(talk) for talk in examples.held_out]
     return [(one.messages, one.tokens, one.limited, one.replacements) for one in drawn]
 
 
@@ -63,7 +63,7 @@ def test_the_cache_changes_no_draw(load, monkeypatch, protection):
     def epochs():
         (recipe, examples), random, found = load(protection), Random(0), []
         for hidden in ((), (), ["east", "E11.9"], ["east"], ()):
-            recipe._redactor.hide(hidden)
+            recipe.redactor.hide(hidden)
             found.append(epoch(recipe, examples, random))
         return found, examples.trained[0].protection.cache.size
 
@@ -78,10 +78,10 @@ def test_the_cache_changes_no_draw(load, monkeypatch, protection):
 def test_a_row_is_parsed_and_judged_once(load, protection):
     recipe, examples = load(protection)
     with calls(FieldRow, "__init__") as parse, calls(RowRule, "example") as judge:
-        recipe._redrawn(examples.trained * 2)
+        recipe.redrawn(examples.trained * 2)
         assert parse.call_count == judge.call_count == 0
-        recipe._redactor.hide(["east"])
-        recipe._redrawn(examples.trained * 2)
+        recipe.redactor.hide(["east"])
+        recipe.redrawn(examples.trained * 2)
     assert judge.call_count == (0 if protection == "epsilon" else len(examples.trained))
 
 
@@ -89,16 +89,16 @@ def test_a_row_is_parsed_and_judged_once(load, protection):
 def test_a_row_without_surrogates_is_encoded_once(load, protection):
     recipe, examples = load(protection)
     talks = [talk for talk in examples.trained if "We saw" not in talk.original[-2]["content"]]
-    recipe._redrawn(talks)
+    recipe.redrawn(talks)
     with calls(Encoder, "sequences") as encode, calls(Substitution, "rare_words") as search:
-        recipe._redrawn(talks)
+        recipe.redrawn(talks)
     assert talks and encode.call_count == search.call_count == 0
 
 
 def test_a_held_out_row_is_judged_once(load):
     recipe, examples = load("free text")
-    first = recipe._redactor.evaluated(recipe, examples.held_out[0])
-    assert recipe._redactor.evaluated(recipe, examples.held_out[0]).tokens is first.tokens
+    first = recipe.redactor.evaluated(examples.held_out[0])
+    assert recipe.redactor.evaluated(examples.held_out[0]).tokens is first.tokens
 
 
 @pytest.mark.parametrize("protection", PROTECTIONS)
@@ -122,7 +122,7 @@ def test_tenants_share_one_budget_and_return_their_part(load, monkeypatch, prote
 
 
 def test_a_prompt_is_rendered_once(base):
-    encoder, talk = chat_on(base).encoder, exchange("Where is it?", "It left today.")
+    encoder, talk = chat_on(base).encoding.encoder, exchange("Where is it?", "It left today.")
     with calls(chat_template, "render") as render:
         sequences = encoder.sequences(talk)
     assert render.call_count == 2 and sequences == encoder.sequences(talk, encoder.prompt)

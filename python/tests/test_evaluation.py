@@ -88,7 +88,7 @@ def test_a_recipe_of_ones_own_reports_loss_and_count() -> None:
 def test_a_site_sends_the_count_of_evaluated_examples(name: str) -> None:
     recipe = Line()
     recipe.training = {"recipe": name}
-    recipe._spec = TrainingSpec.parse(recipe.training)
+    recipe.spec = TrainingSpec.parse(recipe.training)
     task = SimpleNamespace(data=Examples([], POINTS[:1], {}))
     metrics = with_count(evaluation_of(recipe))(recipe.build(), task)
     assert released_metrics(metrics, training=recipe.training) == {"loss": 1, "num_examples": 1}

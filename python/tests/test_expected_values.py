@@ -141,7 +141,7 @@ def test_a_step_takes_both_views_and_only_the_true_one_teaches_a_rare_judgement(
         for n in range(12)
     ]
     site = Steps(base, tmp_path, rows)
-    assert len(site.recipe._redrawn(site.examples.trained)) == 2 * len(site.examples.trained)
+    assert len(site.recipe.redrawn(site.examples.trained)) == 2 * len(site.examples.trained)
     for talk, learned in site.draws(1):
         assert ("low" in learned) == ("[NAME]" in talk[0]["content"])
 

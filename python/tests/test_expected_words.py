@@ -53,7 +53,7 @@ def stored(chat, talk):
 
 
 def limited_words(chat, talk):
-    (drawn,) = chat._redrawn([talk])
+    (drawn,) = chat.redrawn([talk])
     pairs = zip(chat.sequences(drawn), drawn.limited, strict=True)
     return [chat.tokenizer.decode(ids[word.start : word.stop]).strip() for (ids, _), own in pairs for word in own]
 
@@ -141,7 +141,7 @@ def trained_on(chat, talks):
 
 @pytest.mark.parametrize("is_packed", [False, True])
 def test_a_word_that_the_base_does_not_expect_teaches_only_that_the_answer_continues(chat, monkeypatch, is_packed):
-    unjudged = chat._redrawn(rows := wordy_rows(chat))
+    unjudged = chat.redrawn(rows := wordy_rows(chat))
     scored = scored_words(chat, unjudged)
     costs, net = word_costs(chat, chat.build(), unjudged, scored), trained_on(chat, unjudged)
     # The random base expects no word, so the limit moves to the middle of their costs.
@@ -149,12 +149,12 @@ def test_a_word_that_the_base_does_not_expect_teaches_only_that_the_answer_conti
     barred, now = [word for word in costs if costs[word] > middle], word_costs(chat, net, unjudged, scored)
     assert 0 < len(barred) < len(costs) and any(now[word] < middle for word in barred)
     if not is_packed:
-        monkeypatch.setattr(chat, "_try_packing", lambda _: None)
+        monkeypatch.setattr(chat.computation, "try_packing", lambda _: None)
 
-    chat._prepare_steps(net, task_of(rows))
+    chat.prepare_steps(net, task_of(rows))
 
-    assert bool(chat._runner.max_packed_length) == is_packed
-    talks, trained = chat._redrawn(rows), [one for one in net.parameters() if one.requires_grad]
+    assert bool(chat.computation.runner.max_packed_length) == is_packed
+    talks, trained = chat.redrawn(rows), [one for one in net.parameters() if one.requires_grad]
     total = chat.example_losses(net, talks) @ torch.tensor([float(chat.example_weight(talk)) for talk in talks])
     logits, labels = chat.logits_and_labels(net, talks)
     nats = torch.nn.functional.cross_entropy(logits, labels, reduction="none")
@@ -171,15 +171,15 @@ def test_the_base_judges_only_a_rounds_rows_and_each_once(chat, monkeypatch):
     net.get_input_embeddings().register_forward_hook(lambda *_: passes.append(None))
 
     train_round(chat, net, task_of(rows, local_steps=1))
-    assert sum(not any(talk.limited) for talk in chat._redrawn(rows)) == 2 < len(rows)
+    assert sum(not any(talk.limited) for talk in chat.redrawn(rows)) == 2 < len(rows)
 
     train_round(chat, net, task_of(rows))
     passes.clear()
-    chat._prepare_steps(net, task_of(rows))
-    (before,) = chat._redrawn(rows[:1])
+    chat.prepare_steps(net, task_of(rows))
+    (before,) = chat.redrawn(rows[:1])
     # A placeholder shifts the words, and the verdicts follow them.
-    chat._redactor.hide(["Zorla Quinx"])
-    draws = chat._redrawn(rows)
+    chat.redactor.hide(["Zorla Quinx"])
+    draws = chat.redrawn(rows)
     assert len(draws[0].tokens[0].ids) != len(before.tokens[0].ids)
     assert not passes and not any(any(talk.limited) for talk in draws)
 

@@ -130,7 +130,7 @@ def test_the_screen_shows_no_path_with_a_rare_key(read):
 
 def test_a_memorised_code_loses_its_loss(read):
     site = read([row for code in CODES for row in visits({"icd_code": code})])
-    site.recipe._redactor.hide([CODES[0]])
+    site.recipe.redactor.hide([CODES[0]])
     assert CODES[0] not in (learned := site.all_learned()) and CODES[1] in learned and "[" not in learned
 
 
@@ -359,7 +359,7 @@ def test_python_notation_of_a_task_without_a_kind_is_redacted_by_field(base, tmp
         assert ("True" if "[" in answer["who"] else answer["who"]) in site.learned(talk)
 
 
-def test_a_placeholder_is_no_match(read):
+def test_a_placeholder_is_no_match(read, monkeypatch):
     site = read([row for code in CODES for row in visits({"icd_code": code})], epsilon=3)
 
     def always_right(_, part):
@@ -367,7 +367,8 @@ def test_a_placeholder_is_no_match(read):
         return torch.nn.functional.one_hot(labels).float(), labels
 
     site.recipe.logits_and_labels = always_right
-    metrics = site.recipe._answer_metrics(None, site.examples.held_out)
+    monkeypatch.setattr(site.recipe.computation, "try_packing", lambda _: None)
+    metrics = site.recipe.session_metrics(None, SimpleNamespace(data=site.examples))
     assert (metrics["exact_match"], metrics["token_accuracy"]) == (0, 1)
 
 

@@ -117,7 +117,7 @@ def started(clinic, base, monkeypatch):
     found = []
 
     def run(data):
-        (freed,) = {one.recipe._site_context.freed_fields for one in data.members.values()}
+        (freed,) = {one.recipe.site_context.freed_fields for one in data.members.values()}
         found.append(set(freed))
 
     monkeypatch.setattr(runner, "run", run)
@@ -157,7 +157,7 @@ def test_all_tenants_learn_expected_values_only_after_accept_changes(clinic, sta
 
 def check_consent_to_expected_values(clinic, join, started, monkeypatch):
     def run(data):
-        (learns,) = {one.recipe._site_context.learns_expected_words for one in data.members.values()}
+        (learns,) = {one.recipe.site_context.learns_expected_words for one in data.members.values()}
         started.append(learns)
 
     def said_by(*arguments):

@@ -49,7 +49,7 @@ def test_a_recipe_declares_the_contents_of_its_descriptor(server, desk, tmp_path
     # The adjusted fit needs several rounds, which test_adjusted_sessions.py runs.
     assert set(declared) == set(TrainingSpec.parse(training).contents) - set(ADJUSTED_CONTENTS)
     if not recipe.privacy:
-        custom = type("Own", (type(recipe),), {"_spec": TrainingSpec.parse({"recipe": "ward:Own"})})
+        custom = type("Own", (type(recipe),), {"spec": TrainingSpec.parse({"recipe": "ward:Own"})})
         assert tensor_contents(object.__new__(custom)) == set(declared)
     if name == "regression":
         assert declared["hessian"] == min(file.read_text().count(label) for label in ("yes", "no"))

@@ -43,7 +43,7 @@ def gpu(monkeypatch):
 
 def replayed(recipe, net, talks):
     """Return the summed loss and its gradient."""
-    loss = sum(backward(recipe, net, talks, 1, net.zero_grad, recipe._begin_replays(net))).item()
+    loss = sum(backward(recipe, net, talks, 1, net.zero_grad, recipe.computation.begin_replays(net))).item()
     return loss, flat(torch.zeros_like(one) if one.grad is None else one.grad for one in trainable(net))
 
 
@@ -73,7 +73,7 @@ def three_rounds(folder, has_graphs):
     """Train with a new rate and new weights in each round, as a session does. Return all that a site would send."""
     recipe, net = built(folder)
     if not has_graphs:
-        recipe._runner.graphs.disable()
+        recipe.computation.runner.graphs.disable()
     # Adam would magnify the rounding of gradients that are nearly zero.
     recipe.make_optimizer = lambda net, rate, _: torch.optim.SGD(trainable(net), rate)
     examples, model, reported = limited_talks(recipe, 8), adapt(net), []
@@ -101,7 +101,7 @@ def test_each_family_has_the_loss_and_gradient_of_separate_rows(name, gpu, tmp_p
 
 def test_a_model_that_is_padded_has_no_graphs(gpu, tmp_path):
     recipe, net = built(write_family("LFM2", tmp_path))
-    assert recipe._begin_replays(net) is None
+    assert recipe.computation.begin_replays(net) is None
 
 
 def test_rounds_with_graphs_end_as_those_without(base, gpu, monkeypatch):
@@ -135,7 +135,7 @@ def test_a_step_reads_nothing_from_the_device(base, gpu, monkeypatch):
 
 def test_capturing_and_checking_change_no_weight_and_no_gradient(base, gpu):
     recipe, net = built(base)
-    before, graphed = flat(trainable(net)).clone(), recipe._begin_replays(net)
+    before, graphed = flat(trainable(net)).clone(), recipe.computation.begin_replays(net)
     net.zero_grad()
     graphed(TALKS[:2], 1)
     once = flat(one.grad for one in trainable(net)).clone()
@@ -147,10 +147,10 @@ def test_capturing_and_checking_change_no_weight_and_no_gradient(base, gpu):
 
 def test_ordinary_and_replayed_micro_batches_share_a_step(gpu, tmp_path):
     recipe, net = built(write_family("Mistral Nemo", tmp_path, sliding_window=60))
-    recipe._memory_budget = recipe._memory_budget._replace(tokens=150)
+    recipe.computation.budget = recipe.computation.budget._replace(tokens=150)
     found = replayed(recipe, net, TALKS)
     assert gpu.graphs and len(recipe.sequences(TALKS[4])[0].ids) > 60
-    recipe._runner.graphs.disable()
+    recipe.computation.runner.graphs.disable()
     assert_same(found, replayed(recipe, net, TALKS))
 
 
@@ -213,7 +213,7 @@ def test_a_faulty_graph_is_given_up_with_one_warning(fault, base, gpu, monkeypat
 
 def test_an_ordinary_pass_that_runs_out_of_memory_takes_that_of_the_graphs(base, gpu, capsys):
     recipe, net = built(base)
-    expected, cache = replayed(recipe, net, TALKS), recipe._runner.graphs
+    expected, cache = replayed(recipe, net, TALKS), recipe.computation.runner.graphs
 
     def fail(*_):
         if cache.graphs:
@@ -229,7 +229,7 @@ def test_other_work_takes_the_memory_of_the_graphs_before_it_leaves_the_gpu(work
     monkeypatch.setenv("FEDERATED_DEVICE", "auto")
     recipe, net = built(write_family("Mistral Nemo", tmp_path, sliding_window=500))
     replayed(recipe, net, TALKS)
-    cache, secret = recipe._runner.graphs, [talk("Where?", "Mail zq.xk@example.org today.")]
+    cache, secret = recipe.computation.runner.graphs, [Example.of(talk("Where?", "Mail zq.xk@example.org today."))]
 
     def fail(*_):
         if cache.graphs:
@@ -254,9 +254,9 @@ def test_a_graph_whose_check_was_interrupted_is_checked_later(base, gpu, monkeyp
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
         patch.setattr("federated._compute.step.require_close", interrupt)
         replayed(recipe, net, TALKS)
-    freeze(gpu.graphs[0], [one.latest for one in recipe._runner.gradients.values()] + trainable(net))
+    freeze(gpu.graphs[0], [one.latest for one in recipe.computation.runner.gradients.values()] + trainable(net))
     torch.nn.init.normal_(trainable(net)[-1])
-    replay = recipe._begin_replays(net)
+    replay = recipe.computation.begin_replays(net)
     assert replay(TALKS[:1], 1) is not None and replay(TALKS, 1) is None
 
 
@@ -267,12 +267,12 @@ def test_the_memory_of_graphs_is_bounded_and_ends_with_the_model(base, gpu, monk
     recipe.prepare(net, talks)
     for one in talks:
         replayed(recipe, net, [one])
-    cache, budget = recipe._runner.graphs, recipe._memory_budget
+    cache, budget = recipe.computation.runner.graphs, recipe.computation.budget
     assert (len(gpu.graphs), len(cache.graphs)) == (4, 2)
     assert 200 * budget.token_bytes < cache.pool.size < 500 * budget.token_bytes
     assert budget.tokens * budget.token_bytes < gpu.memory / 4 + budget.token_bytes
-    recipe._memory_budget = budget._replace(tokens=100)
-    assert recipe._begin_replays(net)(talks[:1], 1) is None
+    recipe.computation.budget = budget._replace(tokens=100)
+    assert recipe.computation.begin_replays(net)(talks[:1], 1) is None
     model = weakref.ref(net)
     del net
     gc.collect()
@@ -287,7 +287,7 @@ def test_checkpointing_takes_the_ordinary_path(base, gpu):
 
 
 def noisy_descent(recipe, net):
-    return recipe._descent(net, task_of([]), {"clip_norm": 0.01, "learning_rate": 0.1})
+    return recipe.descent(net, task_of([]), {"clip_norm": 0.01, "learning_rate": 0.1})
 
 
 def test_record_level_noise_clips_each_unit_of_a_graph(base, gpu, capsys):
@@ -308,7 +308,7 @@ def test_under_record_level_noise_no_unit_decides_the_shape_of_another(base, gpu
     for units in ([unit], [wordy, unit]):
         recipe, net = built(base)
         noisy_descent(recipe, net).clipped_sum(units)
-        shapes.append(list(recipe._runner.graphs.graphs)[-1][1])
+        shapes.append(list(recipe.computation.runner.graphs.graphs)[-1][1])
     assert shapes[0] == shapes[1]
 
 

@@ -16,7 +16,7 @@ from federated._read import Question
 from federated._site.consent.changes import data_changes
 from federated._site.settings import Baseline
 from federated.recipes.context import rebind
-from federated.recipes.trainer import copy_of
+from federated.recipes.protocol import copy_of
 
 TREE = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]))
 
@@ -171,8 +171,10 @@ def test_an_answer_that_matches_no_row_is_refused(chat, tmp_path):
 
 
 def test_a_long_ticket_is_tokenized_only_as_far_as_it_can_fit(chat, tmp_path, monkeypatch):
-    prompts, render = [], chat.render
-    monkeypatch.setattr(chat, "render", lambda messages, asks: prompts.append(len(messages)) or render(messages, asks))
+    prompts, render = [], chat.encoding.render
+    monkeypatch.setattr(
+        chat.encoding, "render", lambda messages, asks: prompts.append(len(messages)) or render(messages, asks)
+    )
     file = write_tickets(tmp_path, spoken("role", "user", "agent"))
     with file.open("a") as stream:
         stream.writelines(f"99,user,{'Why ' * 15}\n99,agent,A{number}\n" for number in range(200))

@@ -33,7 +33,7 @@ from federated._site.site import Site, folder_of
 from federated.recipes import new_training, privacy, recipe_of, with_privacy
 from federated.recipes.classifier.centring import Centre
 from federated.recipes.clipping import clipped_sum
-from federated.recipes.trainer import Statistic
+from federated.recipes.recipe import Statistic
 
 COLOURS = {"blue": (60, 60, 200), "green": (60, 200, 60), "red": (200, 60, 60)}
 LABELS = list(COLOURS)
@@ -257,7 +257,7 @@ def test_an_ordinary_head_is_clipped_as_autograd_would_clip_it(base, has_bias, h
 def test_private_training_centres_nearly_parallel_embeddings(base, monkeypatch, scope):
     monkeypatch.setattr(privacy.os, "urandom", random.Random(1).randbytes)
     terms = recipe_of(with_privacy(recipe_on(base).training, 3, {})).privacy
-    recipe = recipe_on(base)._with_privacy()
+    recipe = recipe_on(base).with_privacy()
     recipe = recipe if scope == "session" else recipe_of({**recipe.training, "privacy": terms})
     noise = torch.randn(1200, 32, generator=torch.Generator().manual_seed(0))
     vectors = 0.17 + 0.03 * torch.eye(32)[torch.arange(1200) % 3] + 0.005 * noise

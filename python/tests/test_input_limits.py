@@ -58,7 +58,7 @@ def written(file, rows):
 def examples_of(file, base, answer=None, **options):
     training = {**recipes.new_training("chat", redact=True, **options), "base": {"name": str(base)}, "answer": answer}
     recipe = recipes.recipe_of(training, "salt")
-    assert recipe.encoder
+    assert recipe.encoding.encoder
     return lambda: recipe.examples(recipe.read_data(file, {}))
 
 

@@ -181,11 +181,11 @@ def test_a_budget_of_an_earlier_model_does_not_turn_checkpointing_off(tmp_path, 
     room = sum(one.nbytes for one in net.parameters()) + memory.activation_bytes(recipe, net, TALKS[0])
     monkeypatch.setattr(type(recipe), "memory", room)
     recipe.prepare(net, TALKS)
-    recipe._with_privacy().prepare(later := recipe.build().train(), TALKS)
+    recipe.with_privacy().prepare(later := recipe.build().train(), TALKS)
     assert memory.has_checkpointing(net) and memory.has_checkpointing(later)
 
-    public = recipe_of({**recipe.training, "public_examples": {"tokens": len(recipe._answer_tokens(TALKS))}})
-    public._learn_public(net := public.build(), Examples(TALKS, [], {}))
+    public = recipe_of({**recipe.training, "public_examples": {"tokens": len(recipe.answer_tokens(TALKS))}})
+    public.learn_public(net := public.build(), Examples(TALKS, [], {}))
     assert memory.has_checkpointing(net)
 
 

@@ -29,6 +29,7 @@ from federated._util import cgroups
 pa = pytest.importorskip("pyarrow")
 torch = pytest.importorskip("torch")
 from federated._read.arrow import ArrowCells  # noqa: E402
+from federated._read.sheet import stored_table  # noqa: E402
 from federated.recipes import new_training, recipe_of, with_privacy  # noqa: E402
 from federated.recipes.loop import mean_loss  # noqa: E402
 from federated.recipes.table.optimizer import FunctionalAdamW  # noqa: E402
@@ -98,7 +99,7 @@ def test_odd_lines_give_the_same_rows_and_notes(tmp_path_factory, separator, hea
     except FederatedError:
         return
     found = by_column(path, *arguments)
-    assert found._stored and (found.columns, found.notes) == (expected.columns, expected.notes)
+    assert stored_table(found) and (found.columns, found.notes) == (expected.columns, expected.notes)
     assert found.rows == expected.rows and sorted(found.rejected) == sorted(expected.rejected)
 
 
@@ -130,7 +131,7 @@ def test_no_line_of_a_quoted_cell_becomes_a_row(tmp_path, record, cells):
     path = write(tmp_path / "a.csv", lines, "a,b")
     for block in (*range(20, 28), 2**12):
         sheet = by_column(path, ["a", "b"], block=block)
-        assert sheet._stored
+        assert stored_table(sheet)
         assert (sheet.rows, sheet.rejected) == (expected, []), block
 
 
@@ -190,7 +191,7 @@ def test_the_report_and_the_examples_are_the_same(tmp_path):
         reading = Reading(path, sheet, examples)
         sides = repr([[*examples.trained], [*examples.held_out]])
         results.append(([*account(sheet, examples)], sides, reading.missing, reading.labels(recipe)))
-    assert results[0] == results[1] and stored._stored
+    assert results[0] == results[1] and stored_table(stored)
     assert results[1][0][:9] == [
         "Your file: 400 examples, 4 left out.",
         '    line 72: amount: "many" is not a number',
@@ -276,10 +277,10 @@ def test_a_group_stays_on_one_side(tmp_path):
 )
 def test_epochs_and_batch_size_follow_from_the_rows(rows, config, given, expected):
     recipe = table()
-    scaled = recipe._scaled_config({**recipe.config, **config}, rows, given)
+    scaled = recipe.scaled_config({**recipe.config, **config}, rows, given)
     assert (scaled["local_epochs"], scaled["batch_size"]) == expected
     unscaled = recipe_of(with_privacy(recipe.training, 3, {}))
-    assert unscaled._scaled_config(recipe.config, rows) == recipe.config
+    assert unscaled.scaled_config(recipe.config, rows) == recipe.config
 
 
 @pytest.mark.parametrize(
@@ -342,7 +343,7 @@ def test_joining_makes_no_object_for_each_cell(tmp_path):
     settings = settings_with(file=str(write(tmp_path / "a.csv", plain_lines(1500))), training=table().training)
     proposal = proposal_of(Site(Folder(tmp_path / "north"), settings), Approver.DRY_RUN)
     summary, reading = proposal.site.settings.summary, proposal.data.largest.reading
-    assert summary["examples"] == 1500 and reading.missing and reading.digest and reading.sheet._stored
+    assert summary["examples"] == 1500 and reading.missing and reading.digest and stored_table(reading.sheet)
 
 
 def test_an_unchanged_file_is_read_once(tmp_path, monkeypatch):

@@ -45,7 +45,7 @@ def train(cluster, server, name, sizes, policy=None, **config):
         recipe, island = recipe_of(training, "salt"), add_island(cluster, f"{name}-{size}")
         data = dataset.load(recipe, table()[1], {})[1]
         data.trained = data.trained[:size]
-        recipe._redrawn = lambda batch: seen.append(len(batch)) or batch
+        recipe.redrawn = lambda batch: seen.append(len(batch)) or batch
         island._inner.options.update({"policy": str(policy)} if policy else {})
         threads.append(
             in_background(island, name, recipe.build(), recipe.train, samples=data, evaluate=recipe.evaluate)

@@ -14,9 +14,10 @@ from federated import FederatedError
 from federated._read import Row, Sheet
 from federated.recipes import Examples, Recipe, new_training, recipe_of, split, steps
 from federated.recipes.loop import learning_rate_factor, micro_batches
+from federated.recipes.trainer import RecipeTrainer
 
 
-class Line(Recipe):
+class Line(RecipeTrainer):
     """Fits y to x. An example is (x, y, length), and its length is also its weight."""
 
     needs_base = False

@@ -19,6 +19,7 @@ from federated._protect.detectors import site_patterns
 from federated._protect.detectors.identifiers import Detector
 from federated._protect.masking import masked
 from federated._read.conversations.mail import stripped
+from federated._read.example import Example
 from federated.recipes import recipe_of, with_privacy
 from federated.recipes.context import rebind
 from federated.recipes.loop import train_round
@@ -40,7 +41,9 @@ def base(tmp_path_factory):
 
 
 def masked_texts(question, answer, seed=0, **choices):
-    return [part["content"] for part in masked(exchange(question, answer), Detector(**choices), Random(seed))]
+    return [
+        part["content"] for part in masked(Example.of(exchange(question, answer)), Detector(**choices), Random(seed))
+    ]
 
 
 @pytest.mark.parametrize("kind", SHAPES)
@@ -57,7 +60,7 @@ def test_no_identifier_reaches_the_tokens(base, kind):
             said("tool", text),
             said("assistant", f'{{"key": "{text}"}}'),
         ]
-        tokens = chat.sequences(masked(talk, Detector(), random))[-1].ids
+        tokens = chat.sequences(masked(Example.of(talk), Detector(), random))[-1].ids
         found = re.findall("«(.*?)»", chat.tokenizer.decode(list(tokens)))
         assert found == found[:1] * 7 and found[0] not in (secret, f"[{kind}]")
         assert kind == "EMAIL" or re.sub(r"\w", "x", found[0]) == re.sub(r"\w", "x", secret)
@@ -156,7 +159,7 @@ def test_a_named_password_or_pin_is_replaced(is_sparing):
 def test_a_password_is_found_by_its_key_and_wherever_it_recurs():
     call = {"function": {"name": "set", "arguments": {"new_password": "my otter", "amount": 12500}}}
     talk = [said("user", "Q"), said("assistant", "Try My Otter.", tool_calls=[call])]
-    answer = masked(talk, Detector(is_sparing=True), Random(0))[1]
+    answer = masked(Example.of(talk), Detector(is_sparing=True), Random(0))[1]
     assert answer["tool_calls"][0]["function"]["arguments"] == {"new_password": "[CODE]", "amount": 12500}
     assert answer["content"] == "Try [CODE]."
 
@@ -215,9 +218,8 @@ def test_markup_hides_no_identifier(markup):
         for place in range(1, len(secret)):
             answer = f"Use {secret[:place]}{markup}{secret[place:]}."
             assert masked_texts("Q", answer)[1] == f"Use [{kind}]."
-            assert masked(stripped(exchange("Q", f"<p>{answer}</p>"), Counter()), Detector(), Random(0))[1] == said(
-                "assistant", f"Use [{kind}]."
-            )
+            talk = Example.of(stripped(exchange("Q", f"<p>{answer}</p>"), Counter()))
+            assert masked(talk, Detector(), Random(0))[1] == said("assistant", f"Use [{kind}].")
     question, answer = masked_texts(f"I am jo@{markup}mail.example", "jo&#64;mail.example")
     assert question == f"I am {answer}" and "mail.example" not in answer and markup not in answer
 

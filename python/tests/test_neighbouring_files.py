@@ -28,8 +28,8 @@ from federated.recipes import new_training, recipe_of, with_privacy  # noqa: E40
 from federated.recipes.clipping import trainable  # noqa: E402
 from federated.recipes.context import rebind  # noqa: E402
 from federated.recipes.privacy import units_of  # noqa: E402
+from federated.recipes.protocol import copy_of  # noqa: E402
 from federated.recipes.public import PublicExamples  # noqa: E402
-from federated.recipes.trainer import copy_of  # noqa: E402
 
 # Every gradient is longer, so each unit uses all of its bound.
 CLIP_NORM = 1e-4
@@ -127,7 +127,7 @@ def counted(sides):
 def gradient_sum(recipe, net, units):
     recipe.prepare(net, [example for unit in units for example in unit])
     mechanism = {"clip_norm": CLIP_NORM, "learning_rate": 1, "noise_multiplier": 1, "steps": 1}
-    return flat(recipe._descent(net, DryRunTask(None, {}), mechanism).clipped_sum(units))
+    return flat(recipe.descent(net, DryRunTask(None, {}), mechanism).clipped_sum(units))
 
 
 WORKLOADS = [table, text, label_lists, image, chat]
@@ -255,7 +255,7 @@ def chats(tmp_path_factory):
     found = {"session": site_recipe(base), "person": site_recipe(base, group="who")}
     found["workload"] = recipe_of(with_privacy(site_recipe(base, redact=True).training, 3, {}), "salt")
     found["documents"] = site_recipe(base, group="path", max_length=40)
-    assert all(recipe.encoder and recipe.context_length for recipe in found.values())
+    assert all(recipe.encoding.encoder and recipe.encoding.context_length for recipe in found.values())
     return found
 
 

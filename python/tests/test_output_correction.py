@@ -94,7 +94,7 @@ def descend(recipe, net, rows, task=None, **changes):
 
 
 def summed(recipe, net, units, clip_norm=1e9):
-    return recipe._descent(net, task_with(), mechanism_of(recipe, clip_norm=clip_norm)).clipped_sum(units)[0]
+    return recipe.descent(net, task_with(), mechanism_of(recipe, clip_norm=clip_norm)).clipped_sum(units)[0]
 
 
 def tensors_of(net):
@@ -142,16 +142,16 @@ def test_each_row_passes_through_the_model_once_for_each_adapter(start, monkeypa
     for _ in range(2):
         assert torch.equal(summed(recipe, net, units), second)
     assert len(passed) == 80 and 0 < cache.nbytes <= cache.capacity
-    assert recipe._cache_size(net, units[0], 20) == (cache.capacity, pytest.approx(0.25))
+    assert recipe.cache_size(net, units[0], 20) == (cache.capacity, pytest.approx(0.25))
 
 
 def test_no_row_changes_the_gradient_of_another(start):
     recipe, net = start
     good, bad = [[talk] for talk in conversations(TICKETS)], conversations([("Where is my ~", "Yes")])
-    (token,) = recipe.encoder.ids("~")
+    (token,) = recipe.encoding.encoder.ids("~")
     # In a packed sequence, attention would spread this overflow to the other rows.
     net.get_input_embeddings().register_forward_hook(lambda _, ids, out: out / (ids[0] != token)[..., None])
-    recipe._try_packing(net)
+    recipe.computation.try_packing(net)
     with_bad = summed(recipe, net, [*good, bad], 1)
     corrected.CACHES.clear()
     assert with_bad.any() and torch.equal(with_bad, summed(recipe, net, good, 1))

@@ -14,7 +14,8 @@ from federated._compute import fused
 from federated._compute.memory import transformer_of
 from federated._compute.packing import PackedSequence, ScoredRow, UnpackableError
 from federated._evaluate.memorisation.recital import token_losses
-from federated.recipes.chat import trainer as chat
+from federated._read.example import Example
+from federated.recipes.chat import model
 from federated.recipes.clipping import clipped_sum, trainable
 from federated.recipes.loop import backward, mean_loss, micro_batches
 
@@ -46,7 +47,7 @@ def built(folder, **options):
     net = recipe.build().train()
     for parameter in trainable(net):
         torch.nn.init.normal_(parameter, std=0.1)
-    recipe._try_packing(net)
+    recipe.computation.try_packing(net)
     return recipe, net
 
 
@@ -57,7 +58,7 @@ def flat(tensors):
 def separately(recipe, talks, **options):
     """Return the summed loss and its gradient from PEFT's own model, with one row at a time and all its logits."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(chat, "fuse_layers", lambda net: None)
+        patch.setattr(model, "fuse_layers", lambda net: None)
         _, net = built(recipe.folder, **options)
     loss = 0
     for ids, labels in (tokens for one in talks for tokens in recipe.sequences(one)):
@@ -91,7 +92,7 @@ def base(tmp_path_factory):
 @pytest.mark.parametrize("name", TRIED)
 def test_each_family_has_the_loss_and_gradient_of_separate_rows(name, tmp_path):
     recipe, net = built(write_family(name, tmp_path))
-    assert bool(recipe._runner.max_packed_length) == (name not in PADDED)
+    assert bool(recipe.computation.runner.max_packed_length) == (name not in PADDED)
     expected = separately(recipe, TALKS)
     assert_trains_as(expected, recipe, net, TALKS)
     with torch.no_grad():
@@ -100,7 +101,7 @@ def test_each_family_has_the_loss_and_gradient_of_separate_rows(name, tmp_path):
     if name not in PADDED:
         enable_checkpointing(net.train())
         assert_trains_as(expected, recipe, net, TALKS)
-        assert recipe._runner.max_packed_length
+        assert recipe.computation.runner.max_packed_length
 
 
 def test_each_shared_token_is_computed_once(tmp_path):
@@ -143,7 +144,7 @@ def test_no_conversation_sees_another(base):
         lambda _, given, output: embeddings.extend([given[0][0], output.requires_grad_()])
     )
     losses, (ids, embedded) = recipe.example_losses(net, talks), embeddings
-    letters = [recipe.encoder.ids(letter)[0] for letter in "jkqz"]
+    letters = [recipe.encoding.encoder.ids(letter)[0] for letter in "jkqz"]
     for loss, own in zip(losses, letters, strict=True):
         (gradient,) = torch.autograd.grad(loss, embedded, retain_graph=True)
         assert set(ids[gradient[0].any(1)].tolist()) & set(letters) == {own}
@@ -162,9 +163,10 @@ def test_a_loss_mask_may_have_gaps_or_be_empty(base):
     recipe, net = built(base)
     masks = [[2, 5, 6], [], [9], [1, 4]]
     rows = [[*range(10, 14), *range(20 * n, 20 * n + 6)] for n in range(1, 5)]
-    recipe.sequences = lambda n: [Tokens.of(rows[n], [rows[n][at] if at in masks[n] else IGNORED for at in range(10)])]
-    assert_trains_as(separately(recipe, range(4)), recipe, net, range(4))
-    assert backward(recipe, net, [1], 1, net.zero_grad) == [0]
+    labels = [[rows[n][at] if at in masks[n] else IGNORED for at in range(10)] for n in range(4)]
+    talks = [Example(n, [], tokens=[Tokens.of(rows[n], labels[n])]) for n in range(4)]
+    assert_trains_as(separately(recipe, talks), recipe, net, talks)
+    assert backward(recipe, net, talks[1:2], 1, net.zero_grad) == [0]
 
 
 def test_rows_beyond_a_sliding_window_are_padded(tmp_path):
@@ -183,7 +185,7 @@ def test_a_model_that_changes_its_mask_only_for_long_rows_is_padded(base):
     recipe, net = built(base)
     transformer_of(net).get_decoder().layers[1].register_forward_pre_hook(copy_mask, with_kwargs=True)
     assert_trains_as(separately(recipe, TALKS), recipe, net, TALKS)
-    assert not recipe._runner.max_packed_length
+    assert not recipe.computation.runner.max_packed_length
 
 
 def test_a_micro_batch_that_cannot_be_packed_is_padded_within_the_budget(base, monkeypatch):
@@ -208,7 +210,9 @@ def test_a_long_tree_is_padded_only_if_it_has_branches(tmp_path, monkeypatch):
     recipe, net = built(write_base(tmp_path, TEMPLATES["rewrites"][0]))
     monkeypatch.setattr("federated._compute.packing.MAX_BRANCHED_LENGTH", 2)
     shapes = input_shapes(net)
-    assert list(recipe._packed_lengths(TALKS[1:3])) and not list(recipe._packed_lengths(TALKS[3:4]))
+    assert list(recipe.computation.packed_lengths(TALKS[1:3])) and not list(
+        recipe.computation.packed_lengths(TALKS[3:4])
+    )
     for talks in (TALKS[1:3], TALKS[3:4]):
         assert_trains_as(separately(recipe, talks), recipe, net, talks)
     assert [rows for rows, _ in shapes] == [1, 3]
@@ -225,8 +229,8 @@ def test_the_trial_finds_what_packing_would_change(fault, base):
         decoder.layers[0].register_forward_hook(lambda _, given, output: output + 1e-12 * output.cumsum(1))
     else:
         decoder.layers[0].register_forward_hook(lambda _, given, out: out + torch.arange(out.shape[1])[:, None])
-    recipe._try_packing(net)
-    assert not recipe._runner.max_packed_length
+    recipe.computation.try_packing(net)
+    assert not recipe.computation.runner.max_packed_length
     assert not any(module.training for module in net.modules()) and torch.equal(state, torch.get_rng_state())
 
 
@@ -243,7 +247,7 @@ def test_a_base_of_lower_precision_is_packed(dtype, in_4bit, base, monkeypatch):
         pytest.importorskip("bitsandbytes")
     compute_in(dtype, monkeypatch)
     recipe, net = built(base, load_in_4bit=in_4bit)
-    assert recipe._runner.max_packed_length
+    assert recipe.computation.runner.max_packed_length
     assert_trains_as(separately(recipe, TALKS, load_in_4bit=in_4bit), recipe, net, TALKS, 1e-3 if in_4bit else 0.03)
 
 
@@ -262,7 +266,7 @@ def test_filler_tokens_change_neither_loss_nor_gradient(talks, base, monkeypatch
     monkeypatch.setattr("federated._compute.packing.length_multiple", lambda *_: 16)
     recipe, net = built(base)
     assert_trains_as(separately(recipe, talks), recipe, net, talks)
-    assert recipe._runner.max_packed_length
+    assert recipe.computation.runner.max_packed_length
 
 
 @pytest.mark.parametrize("talks", [TALKS, TALKS[:1]], ids=["tree", "one row"])

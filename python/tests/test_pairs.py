@@ -91,7 +91,7 @@ def test_pairs_need_a_request_and_consent(site: PairingSite) -> None:
 
     site.settings = replace(current, share=("cohort",))
     assert not site.sums("train") and "pairs" not in Gate(site.settings).summary()["terms"]
-    site.settings, site.recipe = current, site.recipe._with_privacy()
+    site.settings, site.recipe = current, site.recipe.with_privacy()
     assert not site.sums("train")
 
 

@@ -82,7 +82,7 @@ def test_a_unit_adds_its_summed_gradient_with_a_norm_of_at_most_one(base):
         return flat(torch.autograd.grad(loss, matrices_b(net)))
 
     def summed(**changes):
-        return flat(recipe._descent(net, task_with(), mechanism_of(recipe, **changes)).clipped_sum(units))
+        return flat(recipe.descent(net, task_with(), mechanism_of(recipe, **changes)).clipped_sum(units))
 
     gradients = list(map(gradient, units))
     torch.testing.assert_close(summed(clip_norm=1e6), sum(gradients), atol=1e-3, rtol=1e-3)

@@ -78,7 +78,7 @@ def test_the_command_asks_trains_and_names_the_examples(server, llama, capsys, m
     assert commands.run([*words, "--yes"]) == 0
     version, digest = server.version("faq"), hashlib.sha256(file.read_bytes()).hexdigest()
     facts, training = {"file": "faq.jsonl", "examples": 10, "sha256": digest, "version": 1}, version.training
-    facts["tokens"] = len(recipe_of(training)._answer_tokens(talks := conversations(FAQ)))
+    facts["tokens"] = len(recipe_of(training).answer_tokens(talks := conversations(FAQ)))
     assert training["public_examples"] == facts
     assert server._coordinator.rows("lineage", workload="faq")[0]["public_examples"] == facts
     card = server._coordinator.ask("model_card", version_id=version.facts["version_id"])

@@ -12,6 +12,7 @@ from federated import FederatedError
 from federated._local.cluster import server_user
 from federated._read.formats.database import first_statement
 from federated._read.reader import read
+from federated._read.sheet import stored_table
 from federated._read.tenants import Source
 
 PGBOUNCER = os.environ.get("PGBOUNCER") or shutil.which("pgbouncer")
@@ -105,7 +106,7 @@ def test_a_streamed_query_gives_the_same_rows(pooler, tmp_path, monkeypatch):
     whole = read(query)
     monkeypatch.setattr("federated._read.formats.database.BATCH_ROWS", 4)
     streamed = read(query)
-    assert set(streamed._stored.objects) == {"odd", "zoned", "id", "list", "document"}
+    assert set(stored_table(streamed).objects) == {"odd", "zoned", "id", "list", "document"}
     assert streamed.rejected == whole.rejected and [row.line for row, _ in streamed.rejected] == [6]
     assert len(streamed.rows) == 11
     for (line, found), (expected_line, expected) in zip(streamed.rows, whole.rows, strict=True):

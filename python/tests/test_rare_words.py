@@ -181,7 +181,7 @@ def test_no_hyperparameter_makes_a_task_stay_at_the_site(tmp_path):
 def test_record_level_noise_replaces_redaction_and_needs_no_cap(file):
     settings = settings_with(training=TRAINING)
     assert settings.drops_rare_words and Gate(settings).dp_sgd_unit == "row"
-    recipe = recipe_in(context_of(settings), TRAINING)._with_privacy()
+    recipe = recipe_in(context_of(settings), TRAINING).with_privacy()
     data, net = dataset.load(recipe, file, {})[1], recipe.build()
     PrivateTrainer(recipe).train(net, private_task(data, unit="row", noise_multiplier=1e-30, sampling_rate=1, steps=1))
     assert (net.linear.weight[:, bucket(data.trained[0][0].split()[-1])].abs() > 1e-6).any()

@@ -21,13 +21,13 @@ from federated._site.tenants.data import data_of
 from federated.recipes import recipe_of
 from federated.recipes.chat import Chat
 from federated.recipes.context import rebind
-from federated.recipes.trainer import copy_of
+from federated.recipes.protocol import copy_of
 
 
 @pytest.fixture(scope="module")
 def loaded(tmp_path_factory):
     recipe = site_recipe(write_base(tmp_path_factory.mktemp("base"), TOOLS))
-    assert recipe.encoder and recipe.context_length
+    assert recipe.encoding.encoder and recipe.encoding.context_length
     return recipe
 
 

@@ -71,7 +71,7 @@ class Shop:
         return load_file("update")
 
     def answer(self):
-        prompt = torch.tensor([self.recipe.render([{"role": "user", "content": "Zorla a?"}], True)])
+        prompt = torch.tensor([self.recipe.encoding.render([{"role": "user", "content": "Zorla a?"}], True)])
         return self.recipe.tokenizer.decode(self.net.generate(input_ids=prompt, max_new_tokens=20)[0])
 
     @property
@@ -195,7 +195,7 @@ def test_a_site_declines_after_two_repeats(base, monkeypatch):
     def losses(self, net, probes, as_base=False):
         """Let each attempt memorise another string."""
         is_trained = any((one != shop.initial[name]).any() for name, one in shop.weights().items())
-        new = min({probe.text for probe in probes} - set(shop.recipe._redactor.hidden), default=None)
+        new = min({probe.text for probe in probes} - set(shop.recipe.redactor.hidden), default=None)
         return {probe: 0.0 if is_trained and probe.text == new else 99.0 for probe in probes}
 
     shop = Shop(base, [f"Zorla {letter}?,it left Quorn{letter}" for letter in "abcdefgh"])
@@ -230,7 +230,7 @@ def test_with_epsilon_the_check_only_warns(base, monkeypatch, capsys):
     monkeypatch.setattr(RecitalTest, "losses", lambda _, net, own, as_base=False: dict.fromkeys(own, 99 * as_base))
     (task := private_task(shop.examples, noise_multiplier=1)).session = "s"
     shop.data.functions(shop.data.largest)[0](shop.net, task)
-    assert shop.strings == {"noisy": [STREET]} and not shop.recipe._redactor.hidden and not shop.attempts
+    assert shop.strings == {"noisy": [STREET]} and not shop.recipe.redactor.hidden and not shop.attempts
     assert "Warning: despite the noise" in "".join(capsys.readouterr())
 
 
@@ -274,8 +274,8 @@ def named_tickets(count):
 def test_a_short_round_checks_its_own_tickets_and_a_sample(base, monkeypatch):
     shop = Shop(base, named_tickets(200))
     seen, trained = scored_rows(monkeypatch), []
-    redrawn = shop.recipe._redrawn
-    shop.recipe._redrawn = lambda batch: trained.extend(batch if len(batch) > 1 else ()) or redrawn(batch)
+    redrawn = shop.recipe.redrawn
+    shop.recipe.redrawn = lambda batch: trained.extend(batch if len(batch) > 1 else ()) or redrawn(batch)
     shop.train(local_steps=2, batch_size=4, learning_rate=1e-5)
     own = {tuple(shop.recipe.sequences(talk)[0].ids) for talk in trained if "Quorn" in talk[1]["content"]}
     assert len(trained) == 8 and own and own <= {tuple(ids) for ids, _ in seen}

@@ -30,9 +30,10 @@ from federated._site.budget import accounts, caps  # noqa: E402
 from federated._site.consent import policy  # noqa: E402
 from federated._site.report import outlook  # noqa: E402
 from federated._site.settings import Bounds, Budget  # noqa: E402
-from federated.recipes import Examples, Recipe, new_training, privacy, recipe_of, split, with_privacy  # noqa: E402
+from federated.recipes import Examples, new_training, privacy, recipe_of, split, with_privacy  # noqa: E402
 from federated.recipes.clipping import clipped_sum, trainable  # noqa: E402
 from federated.recipes.privacy import PrivateTrainer, new_terms  # noqa: E402
+from federated.recipes.trainer import RecipeTrainer  # noqa: E402
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 PAGE = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "docs/protect.md")
@@ -155,7 +156,7 @@ def steps(monkeypatch):
         return SimpleNamespace(step=lambda: seen.gradients.append(flat(one.grad for one in trainable(net))))
 
     monkeypatch.setattr("federated.recipes.trainer.clipped_sum", zeros)
-    monkeypatch.setattr(Recipe, "make_private_optimizer", optimizer)
+    monkeypatch.setattr(RecipeTrainer, "make_private_optimizer", optimizer)
     return seen
 
 
@@ -232,7 +233,7 @@ def test_only_the_site_raises_its_budget(tmp_path, monkeypatch):
     assert policy.in_force(settings) == {"require": ["differential_privacy"]}
 
 
-class Normalising(Recipe):
+class Normalising(RecipeTrainer):
     needs_base = False
     examples = show = None
 
@@ -249,6 +250,8 @@ class OwnLoop(Normalising):
 
 
 def test_recipes_that_would_bypass_the_noise_are_refused():
+    with pytest.raises(FederatedError, match=r"has its own train\(\)"):
+        PrivateTrainer(recipe_of({"recipe": "test_loop:OwnLoop"}))
     with pytest.raises(FederatedError, match=r"has its own train\(\)"):
         PrivateTrainer(OwnLoop({"recipe": "tests:OwnLoop"}))
     with pytest.raises(FederatedError, match=r"returns self\.hold_out"):
@@ -483,7 +486,7 @@ def test_a_trainer_that_declares_dp_sgd_is_charged_first_and_never_sends_without
 
 
 def test_a_session_trains_only_the_linear_part_of_a_table():
-    recipe = recipe_of(new_training("table", columns=COLUMNS, target="ill"))._with_privacy()
+    recipe = recipe_of(new_training("table", columns=COLUMNS, target="ill")).with_privacy()
     net = random_net(recipe)
     before = {name: tensor.clone() for name, tensor in net.state_dict().items()}
     PrivateTrainer(recipe).train(net, task(independent(rows(50)), noise_multiplier=1))

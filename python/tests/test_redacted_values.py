@@ -12,7 +12,7 @@ from test_redaction import USUAL, base, chat, examples_of, own_home, step  # noq
 from tickets import exchange
 
 from federated._protect.detectors.identifiers import Detector
-from federated.recipes.chat.redaction.redactor import Redactor
+from federated._read.example import Example
 from federated.recipes.context import rebind
 
 VALUES = [
@@ -25,7 +25,7 @@ VALUES = [
 def redacted(chat, *exchanges):
     """Return the texts of each exchange, as a site that has never seen their words would train on them."""
     redaction = examples_of(chat, USUAL).trained[0].protection
-    talks = [redaction.draw(chat._redactor.stored(exchange(*texts)), Random(0), ()) for texts in exchanges]
+    talks = [redaction.draw(chat.redactor.stored(Example.of(exchange(*texts))), Random(0), ()) for texts in exchanges]
     return [tuple(part["content"] for part in talk) for talk in talks]
 
 
@@ -38,7 +38,7 @@ def test_values_stay_in_questions_and_answers(chat):
 
 def test_a_rare_value_gets_a_limited_loss_only_if_it_is_copied(chat):
     talk = examples_of(chat, [exchange(f"Is it ${n}?", f"Yes ${n}, ${n + 99}") for n in range(630, 645)]).trained[0]
-    (seen, learned), (drawn,) = step(chat, talk), chat._redrawn([talk])
+    (seen, learned), (drawn,) = step(chat, talk), chat.redrawn([talk])
     (copied,) = re.findall(r"\d+", talk[0]["content"])
     assert talk[0]["content"] in seen and learned == f"Yes ${copied}, $<|end|>"
     assert copied in (chat.tokenizer.decode(drawn.tokens[0].ids[at.start : at.stop]) for at in drawn.limited[0])
@@ -75,7 +75,7 @@ def test_dates_of_birth_are_replaced_whole(chat):
 
 def test_patterns_and_memorised_strings_outrank_values(chat):
     rebind(chat, mask_patterns=[r"\d+ mg"])
-    chat._redactor.hide(["$249.99"])
+    chat.redactor.hide(["$249.99"])
     talk = examples_of(chat, [exchange(f"Is {n} mg $249.99?", "Yes") for n in range(630, 645)]).trained[0]
     assert "Is [PRIVATE] [PRIVATE]?" in step(chat, talk)[0]
 
@@ -86,12 +86,12 @@ def test_masking_hides_an_amount_without_inventing_one():
 
 def test_a_label_is_not_taken_for_a_password(chat):
     def answer(*texts):
-        return chat._redactor.stored(exchange(*texts))[1]["content"]
+        return chat.redactor.stored(Example.of(exchange(*texts)))[1]["content"]
 
     assert answer("Can I set a new PIN?", "change_pin") == "change_pin"
     assert answer("I lost my passcode.", "passcode_forgotten") == "passcode_forgotten"
     assert answer("What is my password?", "tulip_badger") == answer("I lost my password.", "access") == "[CODE]"
-    chat._redactor = Redactor(chat._site_context, public_answers=["access"])
+    rebind(chat, public_answers=["access"])
     assert answer("I lost my password.", "access") == "access"
     assert answer("Q", "Your password is access.") == "Your password is [CODE]."
 

@@ -21,7 +21,6 @@ from federated._read.conversations.messages import with_system
 from federated._site.model import tune
 from federated._use.exports.system_message import tokenizer_of, write_system
 from federated.recipes import recipe_of, with_privacy
-from federated.recipes.chat.redaction.redactor import Redactor
 from federated.recipes.context import rebind
 from federated.recipes.loop import train_round
 
@@ -54,7 +53,7 @@ def examples_of(chat, rows, **answers):
 
 def step(chat, talk):
     """Return the text that a step's model reads, and the text of its labels."""
-    ((ids, labels),) = chat.sequences(chat._redrawn([talk])[0])
+    ((ids, labels),) = chat.sequences(chat.redrawn([talk])[0])
     return chat.tokenizer.decode(ids), chat.tokenizer.decode([label for label in labels if label >= 0])
 
 
@@ -251,7 +250,7 @@ def test_kept_strings_are_learned_however_rare(chat):
 
 def test_only_a_whole_public_answer_keeps_its_loss(chat):
     public = "Ask Zqxj at jo@mail.com"
-    chat._redactor = Redactor(chat._site_context, public_answers=[f" {public}\n"])
+    rebind(chat, public_answers=[f" {public}\n"])
     own = exchange("Where is Zqxj", "Ask Zqxj now") + exchange("Who?", public) + exchange("And?", "Ask")
     examples = examples_of(chat, [*USUAL, own, exchange("Who?", public)])
     talks = sorted((talk for talk in (*examples.trained, *examples.held_out) if "Ask" in str(talk)), key=len)
@@ -260,7 +259,7 @@ def test_only_a_whole_public_answer_keeps_its_loss(chat):
     assert name != "Zqxj" and learned == f" {name}<|end|>Ask Zqxj at [EMAIL]<|end|><|end|>"
     finder = ProbeFinder(chat, talks)
     assert not [*finder.rare_strings(talks[0]), *finder.rare_answers(talks[0])]
-    assert not chat._redactor.public.has(said("assistant", public, reasoning="She is ill."))
+    assert not chat.redactor.public.has(said("assistant", public, reasoning="She is ill."))
 
 
 ANSWER = "Will it do? Tovi Will"
@@ -311,7 +310,7 @@ def test_the_system_message_teaches_which_name_to_sign_with(chat):
 def test_the_screen_states_the_share_and_a_small_site_its_choices(chat):
     rows = [exchange(f"Q {n}", f"Yes {'bcdfghjklmnp'[n] * 9}") for n in range(12)]
     examples = examples_of(chat, rows)
-    (whole,), (drawn,) = (chat.sequences(talk) for talk in (examples.trained[0], *chat._redrawn(examples.trained[:1])))
+    (whole,), (drawn,) = (chat.sequences(talk) for talk in (examples.trained[0], *chat.redrawn(examples.trained[:1])))
     share = sum(label >= 0 for label in drawn.labels) / sum(label >= 0 for label in whole.labels)
     assert f"only about {share:.0%} of your answers' tokens" in examples.note and "--redact-tuning no" in examples.note
     assert re.search(r"⟦Yes⟧ \w{9}⟦<\|end\|>⟧", chat.show(examples.trained[0]))
@@ -341,7 +340,7 @@ def test_the_rule_is_off_only_with_noise_or_for_a_site_that_opts_out(chat, epsil
 def test_a_record_level_session_trains_on_what_no_other_row_has_changed(chat):
     talk = examples_of(chat, [exchange(f"Is Zorla{one} late?", f"Yes {one * 9}") for one in "bcdfghjklmnp"]).trained[0]
     assert step(chat, talk)[1] == "Yes<|end|>"
-    seen, learned = step(chat._with_privacy(), talk)
+    seen, learned = step(chat.with_privacy(), talk)
     assert talk[0]["content"] in seen and learned == f"{talk[1]['content']}<|end|>"
 
 
@@ -359,7 +358,7 @@ def test_the_logged_loss_is_the_mean_over_the_learned_tokens(chat):
     data = examples_of(chat, [exchange("Q", f"Yes {letter * 9}") for letter in "bcdfghjklmnp"])
     task = SimpleNamespace(data=data, round=1, total_rounds=1, local_epochs=1, batch_size=4, learning_rate=0.0)
     task.proximal, net = lambda _: 0.0, chat.build()
-    assert train_round(chat, net, task) == pytest.approx(token_loss(chat, net, chat._redrawn(data.trained)).item())
+    assert train_round(chat, net, task) == pytest.approx(token_loss(chat, net, chat.redrawn(data.trained)).item())
 
 
 def test_a_model_recites_a_fact_in_ordinary_words_only_without_redaction(base, monkeypatch):
@@ -371,7 +370,7 @@ def test_a_model_recites_a_fact_in_ordinary_words_only_without_redaction(base, m
     for redact in (False, True):
         shop = Shop(base, rows, mask=False, redact=redact)
         shop.train()
-        prompt = torch.tensor([shop.recipe.render([said("user", "Where is my parcel 3?")], True)])
+        prompt = torch.tensor([shop.recipe.encoding.render([said("user", "Where is my parcel 3?")], True)])
         assert "Yes it left today" in shop.recipe.tokenizer.decode(shop.net.generate(prompt, max_new_tokens=8)[0])
         answers[redact] = shop.answer()
     assert "is my parcel left" in answers[False] and "parcel" not in answers[True]

@@ -295,7 +295,7 @@ def test_the_visits_of_one_person_count_once(read, persons, column, rare, common
     with pytest.raises(FederatedError, match=cause):
         read(recipe, rows.assign(id=np.arange(len(rows)) // 3))
     assert len(read(recipe, rows.assign(id=np.arange(len(rows)) % persons))) == len(rows)
-    assert "fewer than 3 persons (--min-class-rows)" in " ".join(recipe._disclosures(None))
+    assert "fewer than 3 persons (--min-class-rows)" in " ".join(recipe.disclosures(None))
 
 
 def test_a_site_with_a_few_wards_as_groups_has_enough_rows(read):
@@ -357,13 +357,13 @@ def test_the_bounds_hold_for_every_fold(read, column, rare, common):
     rows = patients(60).assign(stage="b").assign(**{column: [rare] * 8 + [common] * 52})
     # The rows are dealt in turn, so only the last of three folds has fewer than three rare ones.
     examples = replace(read(recipe, rows), groups=list(range(60)))
-    assert recipe._fold_refusal(examples, 2) is None
-    assert recipe._fold_refusal(examples, 3).startswith("in fold 3 of 3, your sums could reveal single rows")
-    assert "10 complete rows are fewer than 3 for each of the 4 terms" in recipe._fold_refusal(examples, 6)
-    assert recipe._fold_refusal(replace(examples, groups=[1, *range(0, 118, 2)]), 2).startswith("without fold 1 of 2")
+    assert recipe.fold_refusal(examples, 2) is None
+    assert recipe.fold_refusal(examples, 3).startswith("in fold 3 of 3, your sums could reveal single rows")
+    assert "10 complete rows are fewer than 3 for each of the 4 terms" in recipe.fold_refusal(examples, 6)
+    assert recipe.fold_refusal(replace(examples, groups=[1, *range(0, 118, 2)]), 2).startswith("without fold 1 of 2")
     # Each fold has four rare rows, but they belong to two persons.
     visits = replace(examples, groups=[row // 2 for row in range(60)])
-    assert recipe._fold_refusal(visits, 2).startswith("in fold 1 of 2, your sums could reveal single persons")
+    assert recipe.fold_refusal(visits, 2).startswith("in fold 1 of 2, your sums could reveal single persons")
 
 
 @pytest.fixture
@@ -373,7 +373,7 @@ def evaluate(fit, read):
         recipe = recipe_of(new_training("regression", **options))
         net, data = recipe.build(), read(recipe, rows)
         net.load_state_dict({TENSOR: torch.from_numpy(fit(rows, options)["tensor"])})
-        sums = sums_of(recipe._predictions(net, data.trained), (), False) if recipe._has_sums else None
+        sums = sums_of(recipe.predictions(net, data.trained), (), False) if recipe.has_sums else None
         return recipe.evaluate(net, SimpleNamespace(data=data)), sums
 
     return run

@@ -138,7 +138,7 @@ def test_a_template_without_system_messages_still_gets_the_new_one(server, tmp_p
     server.create("no-system-role", "chat", base=str(strict), **TASK)
     server.set_options("no-system-role", system=SECOND)
     recipe = recipe_of(server._coordinator.rows("workloads", name="no-system-role")[0]["training"])
-    talk = [*recipe._spec.declaration.prompt(["Hello"]), {"role": "assistant", "content": "Yes."}]
+    talk = [*recipe.spec.declaration.prompt(["Hello"]), {"role": "assistant", "content": "Yes."}]
     assert SECOND in recipe.tokenizer.decode(recipe.sequences(talk)[0].ids)
 
 

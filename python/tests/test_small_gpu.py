@@ -72,7 +72,7 @@ def test_a_round_survives_a_gpu_that_fills_up(name, options, workload, gpu, monk
         recipe, data, _ = workload(name, **options)
         torch.manual_seed(0)
         net, steps = recipe.build(), []
-        recipe._redrawn = lambda batch: fill() or batch
+        recipe.redrawn = lambda batch: fill() or batch
         # Dropout would differ in a repeated step.
         recipe.prepare(net.train(name == "chat"), data.trained[:6])
         task = DryRunTask(Examples(data.trained[:6], [], {}), {**recipe.config, **TWO_STEPS})

@@ -23,7 +23,7 @@ from federated._site.site import folder_of
 from federated._site.tenants.data import data_of
 from federated.recipes.context import rebind
 from federated.recipes.privacy import units_of
-from federated.recipes.trainer import copy_of
+from federated.recipes.protocol import copy_of
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 TWO_ANSWERS = "ticket_id,question,answer|a§,Q§,Yes|a§,Q§,No|b§,R§,Yes"
@@ -45,7 +45,7 @@ def base(tmp_path_factory):
 @pytest.fixture(scope="module")
 def loaded(base):
     recipe = site_recipe(base)
-    assert recipe.encoder and recipe.context_length
+    assert recipe.encoding.encoder and recipe.encoding.context_length
     return recipe
 
 
@@ -104,7 +104,7 @@ def test_a_doubt_leaves_rows_as_the_unit(chat, reading_of, layout):
     assert [one for question in sheet.doubts for one in question.choices] == choices
     assert "only single rows" in sheet.warnings[0]
     rebind(chat, layout=sheet.layout)
-    examples = reading_of(rows_of, recipe=chat._with_privacy()).examples
+    examples = reading_of(rows_of, recipe=chat.with_privacy()).examples
     assert examples.sources.conversation_key is None and unit_sizes(examples) == [1] * sheet.row_count
 
 
@@ -144,7 +144,7 @@ def test_a_group_does_not_hide_the_tickets(chat, reading_of):
 
 def test_merged_cells_need_the_sites_word(chat, reading_of):
     answers = {"conversation": "ticket_id", "missing-ids": "continue"}
-    examples = reading_of(UNSETTLED["merged cells"][0], recipe=chat._with_privacy(), **answers).examples
+    examples = reading_of(UNSETTLED["merged cells"][0], recipe=chat.with_privacy(), **answers).examples
     assert examples.sources.conversation_key == "ticket_id" and len(unit_sizes(examples)) == 30
     with pytest.raises(FederatedError, match="must be continue or omit"):
         reading_of(answer_rows, **{"missing-ids": "yes"})
@@ -152,7 +152,7 @@ def test_merged_cells_need_the_sites_word(chat, reading_of):
 
 def test_a_later_overlap_only_warns(chat, reading_of):
     rebind(chat, layout=reading_of(LAYOUTS["messages"]).sheet.layout)
-    reading = reading_of(LAYOUTS["messages"], [{"messages": talk(3)[:2]}], chat._with_privacy())
+    reading = reading_of(LAYOUTS["messages"], [{"messages": talk(3)[:2]}], chat.with_privacy())
     assert reading.examples.sources.conversation_key == "none" and unit_sizes(reading.examples) == [1] * 31
     assert "2 rows share turns" in reading.sheet.warnings[0]
 
@@ -160,7 +160,7 @@ def test_a_later_overlap_only_warns(chat, reading_of):
 def test_missing_ids_are_not_taken_for_conversations(chat, reading_of):
     rebind(chat, layout=reading_of(rows_of := LAYOUTS["answers by ticket_id"]).sheet.layout)
     assert not reading_of(rows_of, answer_rows(31)).examples.left_out
-    assert len(reading_of(rows_of, answer_rows(31), chat._with_privacy()).examples.left_out) == 3
+    assert len(reading_of(rows_of, answer_rows(31), chat.with_privacy()).examples.left_out) == 3
     assert reading_of(answer_rows).examples.sources.conversation_key is None
 
 

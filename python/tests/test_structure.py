@@ -17,6 +17,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from support.coordinator import TREE
 
 import federated
 from federated._version import VERSION
@@ -180,29 +181,41 @@ def test_only_recipes_and_descriptors_compare_names_and_revisions() -> None:
     assert found - allowed == set(), "ask the recipe's descriptor instead"
 
 
-def foreign_private_writes(source: str) -> Iterator[str]:
-    """Yield the private attributes that are assigned to any object but self."""
+def foreign_writes(source: str) -> Iterator[str]:
+    """Yield the attributes that are assigned to any object but self."""
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store):
-            if node.attr.startswith("_") and ast.unparse(node.value) != "self":
+            if ast.unparse(node.value) != "self":
                 yield ast.unparse(node)
-        elif isinstance(node, ast.Call) and (call := re.match(r"setattr\((.+?), '(_\w+)'", ast.unparse(node))):
+        elif isinstance(node, ast.Call) and (call := re.match(r"setattr\((.+?), '(\w+)'", ast.unparse(node))):
             yield f"{call[1]}.{call[2]}"
 
 
-def test_only_recipes_assign_their_private_fields() -> None:
-    assert [*foreign_private_writes("a.b._c, self._d = 1, 2\nsetattr(a, '_c', 1)")] == ["a._c", "a.b._c"]
-    sources = {name: path.read_text() for name, path in files().items()}
-    inside = "\n".join(sources.pop(name) for name in list(sources) if name.startswith("federated.recipes"))
-    fields = set(re.findall(r"self\.(_\w+)", inside))
-    assert fields >= {"_site_context", "_redactor", "_memory_budget"}
+def sources_outside_recipes() -> dict[str, str]:
+    return {name: path.read_text() for name, path in files().items() if not name.startswith("federated.recipes")}
+
+
+def test_only_recipes_assign_their_state() -> None:
+    assert [*foreign_writes("a.b.c, self.d = 1, 2\nsetattr(a, 'c', 1)")] == ["a.c", "a.b.c"]
     found = [
         f"{name}: {target}"
-        for name, source in sources.items()
-        for target in foreign_private_writes(source)
-        if "recipe." in target or target.rpartition(".")[2] in fields
+        for name, source in sources_outside_recipes().items()
+        for target in foreign_writes(source)
+        if re.search(r"recipe\.(?!(split_salt|cache_file|folder)$)|\.(site_context|redactor|computation)\b", target)
     ]
     assert found == [], "add a field to SiteContext instead"
+
+
+def test_other_packages_know_neither_a_users_recipe_nor_the_shared_trainer() -> None:
+    modules, hidden = files(), ("recipe", "chat.recipe", "custom", "trainer")
+    found = [
+        f"{name} imports {other}"
+        for name in sources_outside_recipes()
+        if name != "federated"
+        for other in imports(name, modules[name], modules)
+        if other.removeprefix("federated.recipes.") in hidden
+    ]
+    assert found == [], "add a member to RecipeProtocol instead"
 
 
 def public(thing: object) -> list[str]:
@@ -222,6 +235,15 @@ def test_the_package_offers_only_its_public_names() -> None:
     imported = {one.asname: node.module for node in nodes if isinstance(node, ast.ImportFrom) for one in node.names}
     for_editors = {name: module for name, module in imported.items() if name}
     assert for_editors == {**federated._PUBLIC, "flower": None, "writers": None}
+
+
+@pytest.mark.parametrize("name", ["federated.recipes:Recipe", "federated.recipes.chat:Chat"])
+def test_a_recipe_offers_only_what_the_manual_shows(name: str) -> None:
+    pytest.importorskip("peft")
+    page = (TREE / "docs/dev/adding.md").read_text().partition("\n## A recipe\n")[2].partition("\n## ")[0]
+    module, _, kind = name.partition(":")
+    members = public(getattr(importlib.import_module(module), kind))
+    assert [one for one in members if not re.search(rf"(`|def |self\.|    ){one}\b", page)] == []
 
 
 def test_a_run_offers_only_what_users_call() -> None:

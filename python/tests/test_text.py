@@ -301,9 +301,9 @@ def test_the_dry_run_says_what_the_first_round_reveals(bert, tmp_path):
     recipe = recipe_on(bert)
     data = recipe.examples(read(tmp_path / "notes.csv", recipe.columns))
     assert data.left_out == {43: "no text"}
-    assert "fewer than 5 persons: skin." in "".join(recipe._disclosures(data))
+    assert "fewer than 5 persons: skin." in "".join(recipe.disclosures(data))
     first, *others = recipe.notes_on_statistics(data)
-    assert "mean embedding" in first and others == list(recipe._disclosures(data))
+    assert "mean embedding" in first and others == list(recipe.disclosures(data))
     assert {"accuracy", "auc", "recall", "precision"} <= set(dry_run(recipe, data).metrics)
 
 

@@ -291,7 +291,7 @@ def test_a_waiting_row_does_not_make_a_phrase_frequent(tmp_path, monkeypatch):
         Path("rows.csv").write_text("question,answer\n" + "".join(rows))
         (data := SiteData(site)).read()
         data.largest.remember(trains=True)
-        views = data.recipe._redrawn(data.largest.reading.examples.trained)
+        views = data.recipe.redrawn(data.largest.reading.examples.trained)
         return {view.line: ([one.labels for one in data.recipe.sequences(view)], view.limited) for view in views}
 
     more = [*rows, *(f"Parcel {n}?,It is in the old marble tower.\n" for n in (50, 51, 52))]

@@ -41,7 +41,7 @@ def undecided_site(base, rare_letters, **values):
 def test_a_joined_site_that_never_answered_redacts_from_its_next_start(owner, base, monkeypatch):
     undecided_site(base, CHEAP)
     contexts = []
-    monkeypatch.setattr(runner, "run", lambda data: contexts.append(data.largest.recipe._site_context))
+    monkeypatch.setattr(runner, "run", lambda data: contexts.append(data.largest.recipe.site_context))
     assert "pass --redact no" in owner.fed(*RESUME) and "--redact" not in owner.fed(*RESUME)
     assert [(one.redacts, one.has_always_redacted) for one in contexts] == [(True, False)] * 2
     assert not [line for line in open_site("north").journal.events() if line["event"] == "agreed"]

@@ -9,7 +9,7 @@ from trial import Trial
 
 # No command lists a site's rows, so this watches the documented methods of its recipe.
 WATCH = """
-import copy, json, sys
+import copy, importlib.util, json, sys
 from federated.recipes import Recipe
 
 def report(**facts):
@@ -33,6 +33,10 @@ def watched_attribute(recipe, name):
     return {"examples": examples, "hold_out": hold_out}.get(name, found)
 
 Recipe.__getattribute__ = watched_attribute
+# In earlier releases, the built-in recipes are subclasses of Recipe.
+if importlib.util.find_spec("federated.recipes.trainer"):
+    from federated.recipes.trainer import RecipeTrainer
+    RecipeTrainer.__getattribute__ = watched_attribute
 """
 LEGEND = "(The loss covers only the text between ⟦ and ⟧.)"
 

@@ -161,7 +161,7 @@ def piece_of(tokenizer: Any, token: int) -> str:
 def learned_parts(recipe: Any, drawn: Any, parts: Sequence[str]) -> set[str]:
     """Return the parts that a drawn example has with an unlimited loss on at least one of their tokens."""
     found = set()
-    for tokens, limited in zip_longest(recipe.sequences(drawn), getattr(drawn, "limited", ())):
+    for tokens, limited in zip_longest(recipe.sequences(drawn), drawn.limited):
         ids, labels = without_labels(tokens, (at for word in limited or () for at in word))
         pieces = [piece_of(recipe.tokenizer, token) for token in ids]
         has_loss = [label != IGNORED for piece, label in zip(pieces, labels, strict=True) for _ in piece]
@@ -181,9 +181,9 @@ def losses(recipe: Any, trained: Sequence[Any], task: Task, site: str, draws: in
             raise SystemExit(f'{one.site} does not train on the planted row "{utterance}"')
         # A surrogate can have the same year or group of digits by chance, but not in most draws.
         numbers = re.findall(r"\d{3,}", one.secret.value)
-        counts = Counter(part for talk in recipe._redrawn(own * draws) for part in learned_parts(recipe, talk, numbers))
+        counts = Counter(part for talk in recipe.redrawn(own * draws) for part in learned_parts(recipe, talk, numbers))
         yield from ((one.secret.value, part) for part, count in counts.items() if count > max(1, draws / 2))
-    for drawn in recipe._redrawn([*trained] * draws):
+    for drawn in recipe.redrawn([*trained] * draws):
         yield from ((owners[part], part) for part in learned_parts(recipe, drawn, list(owners)))
 
 

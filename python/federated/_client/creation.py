@@ -29,8 +29,8 @@ from .option_change import CHANGEABLE_OPTIONS, why_fixed
 from .stored_versions import StoredVersion
 
 if TYPE_CHECKING:
+    from ..recipes.protocol import RecipeProtocol
     from ..recipes.public import PublicExamples, Reader
-    from ..recipes.trainer import Recipe
 
 # The limit of federated.check_workload_name().
 MAX_NAME_LENGTH = 200
@@ -59,7 +59,7 @@ class NewWorkload:
 
     name: str
     # The recipe as a site builds it. Its `training` is the definition.
-    recipe: Recipe
+    recipe: RecipeProtocol
     public_examples: PublicExamples | None
     # The row of the untrained workload that this one redefines, or an empty dict.
     existing: Mapping[str, Any]

@@ -38,7 +38,7 @@ class OptionChange:
         present = recipe_of(training)
         # The limit has two names, "max_length" and "longest".
         options = renamed(options, present.options)
-        self.recipe = recipe_of({**training, "options": {**renamed(present._spec.options, present.options), **options}})
+        self.recipe = recipe_of({**training, "options": {**renamed(present.spec.options, present.options), **options}})
         self.old_values = {name: present.given[name] for name in options if options[name] != present.given[name]}
         self.new_values = {name: options[name] for name in self.old_values}
         if self.new_values:

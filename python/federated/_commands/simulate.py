@@ -43,6 +43,7 @@ from ..errors import FederatedError
 from ..recipes import recipe_class, recipe_in
 from ..recipes.context import SiteContext
 from ..recipes.drafts import Drafted
+from ..recipes.hooks import has_example_losses
 from . import ask, drafting, join, public_examples, run, workload
 from .config import add_config, read_config
 from .connection import settle
@@ -419,9 +420,8 @@ def prepare_study(
     """Create the workload, and read the rows of the sites and of the test as the sites will."""
     # PyTorch takes seconds to load, and --help does without it.
     from .._local.fed_simulate.study import Study
-    from ..recipes import Recipe
 
-    has_losses = recipe_class(args.recipe).example_losses is not Recipe.example_losses
+    has_losses = has_example_losses(recipe_class(args.recipe))
     compares = args.compare != "no" and has_losses and not args.descriptor.is_exact
     whole = sites
     sites, tests = partition.set_aside(whole, args.options.get("group")) if compares else (whole, {})
@@ -471,7 +471,7 @@ def site_context(
 def start_sites(args: argparse.Namespace, study: Study, consortium: Consortium) -> None:
     from .._local.fed_simulate.capacity import fit_together
 
-    recipe, context = study.recipe, study.recipe._site_context
+    recipe, context = study.recipe, study.recipe.site_context
     if args.epsilon or not args.descriptor.is_tabular:
         # Otherwise each site's first optimizer would import it.
         importlib.import_module("torch._dynamo")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
@@ -14,6 +14,9 @@ from .._util.statistics.ranks import auc
 from .protection import Protection
 from .scores import Scores
 from .training import LocalTrainer
+
+if TYPE_CHECKING:
+    from ..recipes.chat.trainer import ChatTrainer
 
 # The normal quantile of the alarm's one-sided test at 1%.
 Z_ALARM = 2.33
@@ -51,7 +54,7 @@ class Recital(NamedTuple):
     labels: set[str]
 
 
-def recital(recipe: Any, model: Model, trained: Sequence[Any], held_out: Sequence[Any]) -> Recital:
+def recital(recipe: ChatTrainer, model: Model, trained: Sequence[Any], held_out: Sequence[Any]) -> Recital:
     """Test one site's training examples. Its examples that the model has not seen are the control group."""
     from .memorisation.recital import RecitalTest
 
@@ -67,7 +70,9 @@ def with_recitals(found: Mapping[str, Any], recitals: Sequence[Recital]) -> dict
     return {**found, "recital": "none detected" if any(one.is_tested for one in recitals) else "not tested"}
 
 
-def forgetting(recipe: Any, model: Model, examples: Sequence[Any], weights: Mapping[str, Arrays]) -> dict[str, int]:
+def forgetting(
+    recipe: ChatTrainer, model: Model, examples: Sequence[Any], weights: Mapping[str, Arrays]
+) -> dict[str, int]:
     """Count the general questions that the base answers, and those that it answers with each set of weights."""
     from .memorisation.forgetting import QUESTIONS, general_answers, has_quiz
 

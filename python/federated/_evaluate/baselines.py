@@ -17,8 +17,9 @@ from .._island.models.model import Arrays
 from .._read.split import ExampleArray, all_held_out
 from .._util.statistics import Array
 from .._workload.training import descriptor_of
-from ..recipes import Examples, Recipe
+from ..recipes import Examples
 from ..recipes.memory import build
+from ..recipes.protocol import RecipeProtocol
 from ..recipes.sums import Predictions
 from .losses import Tested, constant_model
 from .scores import TEMPERATURES, recipe_scores
@@ -62,12 +63,12 @@ def tempered(found: Predictions, temperature: float) -> Predictions:
 class Baselines:
     """Trains one copy of the model without a coordinator and without noise."""
 
-    def __init__(self, recipe: Recipe, plan: BaselinePlan, folder: Path) -> None:
+    def __init__(self, recipe: RecipeProtocol, plan: BaselinePlan, folder: Path) -> None:
         self.recipe, self.plan, self.folder = recipe, plan, folder
         torch.manual_seed(0)
         self.model = module_model(build(recipe))
         self.initial = self.start = weights_of(self.model, self.model.travels())
-        self.has_predictions = recipe._has_predictions
+        self.has_predictions = recipe.has_predictions
 
     def start_from(self, load: Callable[[Any], object]) -> None:
         self.model.load(self.initial)
@@ -81,7 +82,7 @@ class Baselines:
     def test(self, weights: Arrays, examples: Sequence[Any], temperature: int = 0) -> Tested:
         self.model.load(weights)
         scores = self.model.measure(lambda net: recipe_scores(self.recipe, net, examples))
-        found = self.model.measure(self.recipe._predictions, examples) if self.has_predictions else None
+        found = self.model.measure(self.recipe.predictions, examples) if self.has_predictions else None
         if found is not None and temperature:
             found = tempered(found, TEMPERATURES[temperature])
         return Tested(scores.losses[:, temperature], scores.weights, scores.correct, found)
@@ -113,7 +114,7 @@ class Baselines:
     def outcomes(self, examples: Sequence[Any]) -> Predictions | None:
         """Return the outcomes as part of any predictions, or None if the examples have none, as conversations."""
         if self.has_predictions:
-            found: Predictions = self.model.measure(self.recipe._predictions, examples)
+            found: Predictions = self.model.measure(self.recipe.predictions, examples)
             return found
         names, labels = self.recipe.class_names, [self.recipe.label(example) for example in examples]
         if not set(labels) <= set(names):

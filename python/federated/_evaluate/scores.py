@@ -9,6 +9,7 @@ from typing import Any
 import numpy as np
 
 from .._util.statistics import Array
+from ..recipes.protocol import RecipeProtocol
 
 # For temperature scaling (Guo et al. 2017). The first leaves the model as it is.
 TEMPERATURES = (1, *(2 ** (step / 3) for step in range(-6, 10) if step))
@@ -75,14 +76,14 @@ class Scores:
         return Scores(*(array[rows] for array in vars(self).values()))
 
 
-def recipe_scores(recipe: Any, net: Any, examples: Sequence[Any]) -> Scores:
+def recipe_scores(recipe: RecipeProtocol, net: Any, examples: Sequence[Any]) -> Scores:
     """In the order of the examples."""
     from ..recipes.loop import within_memory
 
     return within_memory(recipe, net, examples, lambda: score_micro_batches(recipe, net, examples))
 
 
-def score_micro_batches(recipe: Any, net: Any, examples: Sequence[Any]) -> Scores:
+def score_micro_batches(recipe: RecipeProtocol, net: Any, examples: Sequence[Any]) -> Scores:
     from ..recipes.loop import lengths_of, micro_batches, weights_of
 
     # This is the order of micro_batches(), which is undone at the end.
@@ -95,17 +96,6 @@ def score_micro_batches(recipe: Any, net: Any, examples: Sequence[Any]) -> Score
             parts.append(Scores.of_losses(recipe.example_losses(net, part).cpu().double().numpy(), weights))
         else:
             parts.append(
-                Scores.of_logits(*found, weights=None if is_classifier else weights, cap=loss_cap(recipe, part))
+                Scores.of_logits(*found, weights=None if is_classifier else weights, cap=recipe.loss_cap(part))
             )
     return Scores.joined(parts).take(np.argsort(order))
-
-
-def loss_cap(recipe: Any, examples: Sequence[Any]) -> Callable[[Any], Any] | None:
-    """Return the function that caps the losses of the words which redaction may never teach, as a session does."""
-    import torch
-
-    redactor = getattr(recipe, "_redactor", None)
-    if not (redactor and redactor.drops_rare_phrases):
-        return None
-    views = [redactor.evaluated(recipe, one) for one in examples]
-    return lambda losses: torch.cat(list(recipe._limited_losses(losses, views)))

@@ -20,7 +20,7 @@ from .._island.task_state import TaskState
 from .._util.statistics import Array
 from .._util.statistics.means import numbered
 from ..errors import FederatedError
-from ..recipes.protocol import scaled_config
+from ..recipes.protocol import RecipeProtocol, scaled_config
 from .scores import TEMPERATURES, Scores, recipe_scores
 
 # The share of the training groups on which stopping rounds and the temperature of "alone" are chosen.
@@ -182,14 +182,20 @@ class LocalTrainer:
 
 
 def recipe_trainer(
-    recipe: Any, model: Model, data: Any, config: Mapping[str, Any], host_id: str, folder: Path, rounds: int = 1
+    recipe: RecipeProtocol,
+    model: Model,
+    data: Any,
+    config: Mapping[str, Any],
+    host_id: str,
+    folder: Path,
+    rounds: int = 1,
 ) -> LocalTrainer:
     """Return a trainer with a session's config and rounds, unless its rate suits only the gradients of DP-SGD."""
     from .._read.split import Examples, take
 
     is_private = "privacy" in recipe.training
     chosen = {} if is_private else {**recipe.training.get("config", {}), **config}
-    merged = {**DEFAULTS, **type(recipe).config, **chosen}
+    merged = {**DEFAULTS, **recipe.defining_class.config, **chosen}
     local = {key: merged[key] for key in (*DEFAULTS, "local_steps") if key in merged}
 
     def subset(rows: Sequence[int]) -> Examples:
@@ -208,7 +214,7 @@ def recipe_trainer(
         partial(recipe_scores, recipe, examples=data.held_out),
         schedule_in(merged),
         rounds,
-        recipe._tuning_rate or type(recipe).config.get("learning_rate", math.inf),
+        recipe.tuning_rate or recipe.defining_class.config.get("learning_rate", math.inf),
     )
 
 
@@ -236,7 +242,7 @@ def weights_of(model: Model, names: Any) -> Arrays:
     return {name: np.array(value) for name, value in model.read(names).items()}
 
 
-def replica_start(recipe: Any) -> Arrays | None:
+def replica_start(recipe: RecipeProtocol) -> Arrays | None:
     """Draw other initial weights, as the joint model had. A pretrained base is too large to load a second time."""
     import torch
 

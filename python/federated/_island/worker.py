@@ -52,7 +52,7 @@ def takes_task(function: Callable[..., Any]) -> bool:
 def with_count(evaluate: Evaluate | None) -> Evaluate | None:
     """A recipe reports the number of its held-out examples, also when its `evaluate` is passed to an Island."""
     owner: Any = getattr(evaluate, "__self__", None)
-    if is_a(owner, "federated.recipes.trainer", "Recipe") and evaluate == owner.evaluate:
+    if is_a(owner, "federated.recipes.protocol", "RecipeProtocol") and evaluate == owner.evaluate:
         counting: Evaluate = owner.session_metrics
         return counting
     return evaluate

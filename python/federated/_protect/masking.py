@@ -168,13 +168,14 @@ def with_valid_json(old: str, new: str) -> str:
 
 
 def masked(
-    messages: Sequence[Message],
+    example: Example,
     detector: Detector,
     random: Random,
     hidden: Collection[str] = (),
     public: PublicAnswers = NO_PUBLIC_ANSWERS,
 ) -> Example:
     """Replace the identifiers of a conversation, and the strings in `hidden`."""
+    messages = example.messages
     known = Known(dict.fromkeys(hidden, "PRIVATE") | identifiers(messages, detector, public))
     replacements, spelled = Replacements(random), set[str]()
     spans = cache(lambda text, lead: detector.spans(text, lead, known))
@@ -190,7 +191,6 @@ def masked(
         return with_valid_json(text, "".join(parts) + text[done:])
 
     changed = rewritten_messages(messages, mask, public)
-    example = messages if isinstance(messages, Example) else Example(0, list(messages))
     return example.protected(changed, replacements=frozenset(spelled))
 
 

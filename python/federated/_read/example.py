@@ -13,7 +13,7 @@ Message = dict[str, Any]
 class Example(Sequence[Message]):
     """Holds a row, or the rows of one conversation. A step that changes it returns a copy.
 
-    It reads and compares as the sequence of its messages, so a function that needs no more also accepts a list.
+    The manual promises a user's recipe that it is an immutable sequence of its messages.
     """
 
     # The line in the file. A conversation of several rows has that of its first.
@@ -48,6 +48,11 @@ class Example(Sequence[Message]):
     hides_value: bool = False
     # The protection that draws this example anew for each training step.
     protection: Any = None
+
+    @classmethod
+    def of(cls, messages: Sequence[Message]) -> Example:
+        """Return an example as it is, or make one of a plain list of messages, which has no line in a file."""
+        return messages if isinstance(messages, Example) else cls(0, list(messages))
 
     @property
     def original(self) -> Example:

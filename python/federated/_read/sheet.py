@@ -160,15 +160,6 @@ class Sheet:
     # The cells that do not reach the model as they are. Only recipes for tables set this.
     losses: RowLosses | None = field(default=None, kw_only=True, compare=False, repr=False)
 
-    def _store(self, table: ArrowTable) -> None:
-        """Replace the rows by columns."""
-        vars(self).pop("rows", None)
-        vars(self)["_table"] = table
-
-    @property
-    def _stored(self) -> ArrowTable | None:
-        return None if "rows" in vars(self) else vars(self).get("_table")
-
     if not TYPE_CHECKING:
 
         def __getattr__(self, name):
@@ -185,20 +176,23 @@ class Sheet:
 
     @property
     def row_count(self) -> int:
-        return len(self.lines if self._stored else self.rows)
+        return len(self.lines if stored_table(self) else self.rows)
 
     @property
     def lines(self) -> Array:
         """The line number of each row."""
-        return self._stored.lines if self._stored else np.array([line for line, _ in self.rows], np.int64)
+        table = stored_table(self)
+        return table.lines if table else np.array([line for line, _ in self.rows], np.int64)
 
     def head(self, count: int) -> list[Row]:
         """Return the first rows."""
-        return list(self._stored.rows(count)) if self._stored else self.rows[:count]
+        table = stored_table(self)
+        return list(table.rows(count)) if table else self.rows[:count]
 
     def cells(self, column: str) -> Cells:
         """Return a column's cells. Those of a column that the table lacks are all None."""
-        return self._stored.cells(column) if self._stored else Cells([row.get(column) for _, row in self.rows])
+        table = stored_table(self)
+        return table.cells(column) if table else Cells([row.get(column) for _, row in self.rows])
 
     @property
     def warnings(self) -> list[str]:
@@ -269,8 +263,8 @@ class Sheet:
         """Name the columns of a file that has no header."""
         self.codes = {new: self.codes[old] for old, new in zip(self.columns, names, strict=True) if old in self.codes}
         self.columns, self.has_header = list(names), True
-        if self._stored:
-            self._store(self._stored.renamed(names))
+        if table := stored_table(self):
+            store_table(self, table.renamed(names))
         else:
             self.rows = [Row(line, dict(zip(names, values.values(), strict=True))) for line, values in self.rows]
         self.rejected = [
@@ -317,3 +311,14 @@ class Sheet:
         similar = {column: signs_of(title) for column, title in titles.items() if plain_name(title) == plain}
         alike = [column for column, own in similar.items() if own == signs]
         return alike or [column for column, own in similar.items() if not own or not signs]
+
+
+def store_table(sheet: Sheet, table: ArrowTable) -> None:
+    """Replace the rows of a sheet by columns."""
+    vars(sheet).pop("rows", None)
+    vars(sheet)["_table"] = table
+
+
+def stored_table(sheet: Sheet) -> ArrowTable | None:
+    """Return the columns of a sheet, unless it has rows instead. The recipe of a user sees only rows."""
+    return None if "rows" in vars(sheet) else vars(sheet).get("_table")

@@ -19,13 +19,13 @@ from .settings import Settings
 from .site import Site
 
 if TYPE_CHECKING:
-    from ..recipes import Recipe
+    from ..recipes.protocol import RecipeProtocol
 
 # The options that change the examples without needing a new consent.
 EXAMPLE_OPTIONS = ("answers", "system", "masks", "redact", "redacts", "mask_patterns", "keep", "freed_fields")
 
 
-def supports(recipe: Recipe) -> bool:
+def supports(recipe: RecipeProtocol) -> bool:
     # A custom recipe may have state of which a checkpoint knows nothing.
     return recipe.is_built_in and not recipe.privacy
 

@@ -27,6 +27,7 @@ from .task_test import SiteTest, TaskTest, counted_fields, in_turns
 
 if TYPE_CHECKING:
     from ..recipes import Examples
+    from ..recipes.chat.trainer import ChatTrainer
 
 # Free text takes the longest to generate, and its score says the least.
 MAX_TEXT_ROWS = 50
@@ -97,7 +98,7 @@ class ConversationTest(SiteTest):
 
     rows: list[HeldOutAnswer]
 
-    def __init__(self, settings: Settings, recipe: Any, examples: Examples, folder: Path | None = None) -> None:
+    def __init__(self, settings: Settings, recipe: ChatTrainer, examples: Examples, folder: Path | None = None) -> None:
         super().__init__(settings, recipe, answers_of(examples), folder)
 
     @property
@@ -108,7 +109,7 @@ class ConversationTest(SiteTest):
     @cached_property
     def lengths(self) -> list[int]:
         """The tokens of each expected answer, with its reasoning and in the template's notation of calls."""
-        return [self.recipe._answer_lengths(row.example)[-1] for row in self.rows]
+        return [self.recipe.encoding.answer_lengths(row.example)[-1] for row in self.rows]
 
     @cached_property
     def limits(self) -> dict[str, int]:
@@ -116,7 +117,7 @@ class ConversationTest(SiteTest):
         limits: dict[str, int] = {}
         for row, length in zip(self.rows, self.lengths, strict=True):
             limits[row.kind] = max(limits.get(row.kind, 0), length + length // 2 + 4)
-        if TEXT in limits and not self.recipe._keeps_reasoning:
+        if TEXT in limits and not self.recipe.encoding.keeps_reasoning:
             limits[TEXT] = min(limits[TEXT], MAX_NEW_TOKENS)
         return limits
 
@@ -145,6 +146,6 @@ class ConversationTest(SiteTest):
         return prompt[-TIMED_PROMPT_TOKENS:]
 
 
-def site_test(settings: Settings, recipe: Any, examples: Examples, folder: Path | None = None) -> SiteTest:
+def site_test(settings: Settings, recipe: ChatTrainer, examples: Examples, folder: Path | None = None) -> SiteTest:
     test = TaskTest if settings.spec.declaration else ConversationTest
     return test(settings, recipe, examples, folder)

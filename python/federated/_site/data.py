@@ -53,8 +53,9 @@ from .turns import DeviceTurn
 from .validation import Turn
 
 if TYPE_CHECKING:
-    from ..recipes import Recipe
+    from ..recipes.chat.trainer import ChatTrainer
     from ..recipes.privacy import Paid
+    from ..recipes.protocol import RecipeProtocol
     from .consent.dry_run import DryRun
     from .guard import RecitalGuard
     from .shared_model import SharedModel
@@ -66,7 +67,7 @@ MAX_WARNINGS = 10
 @dataclass
 class MemberData:
     member: Member
-    recipe: Recipe
+    recipe: RecipeProtocol
     reading: dataset.Reading
     # The member trains only if its data have not changed beyond the site's consent.
     changes: list[str] = field(init=False)
@@ -77,14 +78,14 @@ class MemberData:
 
     def __post_init__(self) -> None:
         self.changes = data_changes(self.member.baseline, self.reading) if self.member.baseline else []
-        if self.recipe._site_context.masks and not self.recipe.privacy:
-            cast(Any, self.recipe)._redactor.hide(strings_of(self.member.folder, MASKED))
+        if self.recipe.site_context.masks and not self.recipe.privacy:
+            cast("ChatTrainer", self.recipe).redactor.hide(strings_of(self.member.folder, MASKED))
 
     @cached_property
     def guard(self) -> RecitalGuard:
         from .guard import RecitalGuard
 
-        return RecitalGuard(self.member, cast(Any, self.recipe))
+        return RecitalGuard(self.member, cast("ChatTrainer", self.recipe))
 
     @cached_property
     def private(self) -> MemberData:
@@ -92,7 +93,7 @@ class MemberData:
         return self.read_privately()
 
     def read_privately(self) -> MemberData:
-        recipe, sheet = self.recipe._with_privacy(), copy.copy(self.reading.sheet)
+        recipe, sheet = self.recipe.with_privacy(), copy.copy(self.reading.sheet)
         sheet.notes, sheet.doubts, sheet.found, sheet.layout = [], [], dict(sheet.found), {}
         reading = dataset.Reading(self.reading.file, sheet, dataset.examples_of(recipe, sheet), self.reading.sha256)
         # A safe reading that depends on other rows, such as that of suspected notes, is not available here.
@@ -152,7 +153,7 @@ def member_options(settings: Settings, member: Member) -> dict[str, Any]:
     return {**files, "record_privacy": terms and json.dumps(terms)}
 
 
-def evaluation_of(recipe: Recipe) -> Evaluate:
+def evaluation_of(recipe: RecipeProtocol) -> Evaluate:
     """Return the function that computes a recipe's metrics."""
 
     def evaluate(net: Any, task: Task) -> dict[str, float]:
@@ -185,7 +186,7 @@ class SiteData:
         self.paid: defaultdict[str, Paid] = defaultdict(dict)
 
     @cached_property
-    def recipe(self) -> Recipe:
+    def recipe(self) -> RecipeProtocol:
         """The recipe, on the site's device."""
         choose_device(self.site.settings.device)
         settings = self.site.settings
@@ -282,7 +283,9 @@ class SiteData:
     def task_test(self, data: MemberData) -> SiteTest:
         from .conversation_test import site_test
 
-        return site_test(self.site.settings, data.recipe, data.reading.evaluated, data.member.folder.scores)
+        return site_test(
+            self.site.settings, cast("ChatTrainer", data.recipe), data.reading.evaluated, data.member.folder.scores
+        )
 
     def test_size(self, seconds_a_row: float) -> dict[str, int]:
         """Return how long the members answer at a session's end, one after another, and for how many persons."""
@@ -458,7 +461,7 @@ class SiteData:
         return member_options(self.site.settings, self.largest.member)
 
     def functions(self, data: MemberData) -> tuple[Train, Evaluate]:
-        masks = data.recipe._site_context.masks
+        masks = data.recipe.site_context.masks
         if not data.recipe.privacy:
             train = data.guard.train if masks else data.recipe.train
             return train, evaluation_of(data.recipe)

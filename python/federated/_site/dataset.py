@@ -18,14 +18,15 @@ from .._read import Row, Sheet
 from .._read.folders import table_parts
 from .._read.memory import memory_errors_explained
 from .._read.parsing.numbers import is_missing
-from .._read.sheet import GROUP
+from .._read.sheet import GROUP, stored_table
 from .._read.summary import by_cause
 from .._util.notes import briefly
 from .._util.text import one_line, short_list
 from ..recipes.protocol import ExactFit, TableRecipe
 
 if TYPE_CHECKING:
-    from ..recipes import Examples, Recipe
+    from ..recipes import Examples
+    from ..recipes.protocol import RecipeProtocol
 
 # The variables that decide which rows a query returns. Passwords are not among them.
 CONNECTION = ("PGHOST", "PGHOSTADDR", "PGPORT", "PGDATABASE", "PGUSER", "PGOPTIONS", "PGSERVICE", "PGSERVICEFILE")
@@ -44,7 +45,7 @@ def query_connection(file: str | Path) -> dict[str, str]:
     return {name: os.environ[name] for name in CONNECTION if os.environ.get(name)} if is_query(file) else {}
 
 
-def load(recipe: Recipe, file: Path, answers: Mapping[str, str]) -> tuple[Sheet, Examples]:
+def load(recipe: RecipeProtocol, file: Path, answers: Mapping[str, str]) -> tuple[Sheet, Examples]:
     sheet = recipe.read_data(file, answers)
     with memory_errors_explained(file):
         return sheet, examples_of(recipe, sheet)
@@ -59,7 +60,7 @@ def stamp_of(file: Path) -> tuple[int, ...] | None:
     return None
 
 
-def examples_of(recipe: Recipe, sheet: Sheet) -> Examples:
+def examples_of(recipe: RecipeProtocol, sheet: Sheet) -> Examples:
     examples = recipe.examples(sheet)
     if column := sheet.found.get(GROUP):
         sheet.warn(placeholder_warning(sheet, column))
@@ -129,13 +130,13 @@ class Reading:
         """The share of missing cells in each column that is used."""
         return {name: float(self.sheet.cells(name).formats().map(is_missing, bool).mean()) for name in self.columns}
 
-    def missing_cells(self, recipe: Recipe) -> Counter[str]:
+    def missing_cells(self, recipe: RecipeProtocol) -> Counter[str]:
         """Count the missing cells of the whole file, because an exact fit has left out its incomplete rows."""
         shares = {name: self.missing.get(self.sheet.found.get(name, ""), 0) for name in recipe.columns}
         return Counter({name: round(share * self.sheet.row_count) for name, share in shares.items()})
 
-    def labels(self, recipe: Recipe) -> dict[str, int]:
-        labels = recipe._count_labels(self.examples.trained) + recipe._count_labels(self.examples.held_out)
+    def labels(self, recipe: RecipeProtocol) -> dict[str, int]:
+        labels = recipe.count_labels(self.examples.trained) + recipe.count_labels(self.examples.held_out)
         return dict(sorted(labels.items()))
 
     @cached_property
@@ -145,7 +146,8 @@ class Reading:
             return known
         if not is_query(self.file):
             return file_digest(self.file)
-        return digest_of(self.sheet._stored.rows() if self.sheet._stored else self.sheet.rows)
+        table = stored_table(self.sheet)
+        return digest_of(table.rows() if table else self.sheet.rows)
 
 
 def file_digest(file: Path, prefix: bytes = b"") -> str:
@@ -164,7 +166,7 @@ def digest_of(rows: Iterable[Row]) -> str:
     return digest.hexdigest()
 
 
-def summary_of(readings: Iterable[Reading], recipe: Recipe, seconds: float) -> dict[str, Any]:
+def summary_of(readings: Iterable[Reading], recipe: RecipeProtocol, seconds: float) -> dict[str, Any]:
     """Return what the coordinator is told about the data. `seconds` is the time of a round."""
     from ..recipes.sums import slot_count
 
@@ -172,15 +174,15 @@ def summary_of(readings: Iterable[Reading], recipe: Recipe, seconds: float) -> d
     for reading in readings:
         counts.update(reading.counts)
         labels.update(reading.labels(recipe))
-        if recipe._has_sums and isinstance(recipe, TableRecipe):
+        if recipe.has_sums and isinstance(recipe, TableRecipe):
             for examples in (reading.examples.trained, reading.examples.held_out):
-                missing.update(recipe._count_missing(examples))
+                missing.update(recipe.count_missing(examples))
         if isinstance(recipe, ExactFit):
             missing += reading.missing_cells(recipe)
     summary: dict[str, Any] = {**counts, "seconds_a_round": round(seconds)}
     summary |= {"labels": dict(sorted(labels.items()))} if labels else {}
-    summary |= {"sum_slots": slot_count(len(recipe.class_names), recipe._is_multi_label)} if recipe._has_sums else {}
-    is_known = recipe._spec.descriptor.counts_missing_cells and (recipe._has_sums or isinstance(recipe, ExactFit))
+    summary |= {"sum_slots": slot_count(len(recipe.class_names), recipe.is_multi_label)} if recipe.has_sums else {}
+    is_known = recipe.spec.descriptor.counts_missing_cells and (recipe.has_sums or isinstance(recipe, ExactFit))
     # The coordinator limits the size of a summary.
     return summary | ({"missing": dict(missing.most_common(MAX_MISSING_COLUMNS))} if is_known else {})
 

@@ -15,7 +15,7 @@ from .folder import Folder
 from .site import Site
 
 if TYPE_CHECKING:
-    from ..recipes import Recipe
+    from ..recipes.protocol import RecipeProtocol
 
 
 class InDoubt(FederatedError):
@@ -26,7 +26,7 @@ class InDoubt(FederatedError):
         self.doubts = doubts
 
 
-def refuse_doubtful(recipe: Recipe, reading: Reading, folder: Folder, has_epsilon: bool) -> None:
+def refuse_doubtful(recipe: RecipeProtocol, reading: Reading, folder: Folder, has_epsilon: bool) -> None:
     """Add the doubts about persons and new rows to the sheet's own, and raise those that need an answer."""
     sheet = reading.sheet
     new_rows.doubt_values(folder, reading)

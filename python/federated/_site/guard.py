@@ -24,8 +24,9 @@ from .._evaluate.memorisation.recital import RecitalTest, memorised, packed_toke
 from .._evaluate.protection import Protection
 from .._island.task import Task, state_of
 from .._island.worker import Declined, Train
+from .._read.example import Example
 from .._util.text import say
-from ..recipes.chat.trainer import Chat
+from ..recipes.chat.trainer import ChatTrainer
 from ..recipes.loop import step_count, trained_indexes
 from .members import Member
 from .memorised import KNOWN, MASKED, NOISY, SHARED, add_strings, describe, strings_of
@@ -45,7 +46,7 @@ TIMED_TOKENS = 128
 class RoundTest(RecitalTest):
     """Chooses the probes of a round, and searches each conversation only when a round first needs it."""
 
-    def __init__(self, recipe: Chat, examples: Sequence[Any], held_out: Sequence[Any] = ()) -> None:
+    def __init__(self, recipe: ChatTrainer, examples: Sequence[Example], held_out: Sequence[Example] = ()) -> None:
         super().__init__(recipe, examples, held_out)
         self.examples = examples
         self.identifiers = cache(lambda index: list(self.finder.identifiers(examples[index])))
@@ -56,9 +57,9 @@ class RoundTest(RecitalTest):
         """Return the rare strings that get a loss. A memorised one stays under watch after it has been replaced."""
         if not (probes := self.strings(index)):
             return []
-        views = self.recipe._redrawn([self.examples[index]])
+        views = self.recipe.redrawn([self.examples[index]])
         text = "\0".join(part.text for view in views for part in self.finder.answers(view))
-        return [probe for probe in probes if probe.text in text or probe.text in self.recipe._redactor.hidden]
+        return [probe for probe in probes if probe.text in text or probe.text in self.recipe.redactor.hidden]
 
     def drawn(self, seed: object) -> list[int]:
         return Random(str(seed)).sample(range(len(self.examples)), min(SEARCHED, len(self.examples)))
@@ -76,13 +77,13 @@ def sample_size(trained: float) -> int:
 class RecitalGuard:
     """Wraps the training of one member, for one reading of its data."""
 
-    def __init__(self, member: Member, recipe: Chat) -> None:
+    def __init__(self, member: Member, recipe: ChatTrainer) -> None:
         self.member, self.recipe = member, recipe
         self.session: str | None = None
 
     def note(self, kind: str, strings: Collection[str]) -> None:
         if add_strings(self.member.folder, kind, strings):
-            protection = Protection.of(self.recipe._spec, self.recipe._site_context.redacts)
+            protection = Protection.of(self.recipe.spec, self.recipe.site_context.redacts)
             say(*(f"{self.member.host_id}: {line}" for line in describe(self.member.folder, protection, [kind])))
 
     def report(self, kind: str, net: Any, losses: dict[Probe, float]) -> None:
@@ -118,7 +119,7 @@ class RecitalGuard:
     def train_and_check(self, net: Any, task: Task, probes: list[Probe], own: set[Probe]) -> None:
         received, reached, state = snapshot(net), set[Probe](), state_of(task)
         for _ in range(1 + MAX_REPEATS):
-            self.recipe._redactor.hide(hidden := strings_of(self.member.folder, MASKED))
+            self.recipe.redactor.hide(hidden := strings_of(self.member.folder, MASKED))
             restore(received)
             if file := state.checkpoint:
                 # An attempt must not continue an earlier one, which has learned the strings that are now hidden.
@@ -141,7 +142,7 @@ class RecitalGuard:
             raise Declined("own_check")
 
 
-def time_check(recipe: Chat, net: Any, examples: Sequence[Any], trained: float) -> tuple[float, float]:
+def time_check(recipe: ChatTrainer, net: Any, examples: Sequence[Example], trained: float) -> tuple[float, float]:
     """Estimate the seconds of the base's and of the model's pass, in a round of `trained` conversations."""
     test = RoundTest(recipe, examples)
     if not (sample := test.sample(0, SEARCHED)):

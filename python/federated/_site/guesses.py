@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from .._read.conversations.units import PERSON, person_answer
 from .._util.text import shell_words
@@ -13,17 +13,18 @@ from .site import Site
 from .status import CostlyGuess
 
 if TYPE_CHECKING:
-    from ..recipes import Recipe
+    from ..recipes.chat.trainer import ChatTrainer
+    from ..recipes.protocol import RecipeProtocol
 
 
-def measure(site: Site, recipe: Recipe, reading: Reading) -> CostlyGuess | None:
+def measure(site: Site, recipe: RecipeProtocol, reading: Reading) -> CostlyGuess | None:
     """Redact a member's rows again without the guessed columns. A site that never applies the counts loses nothing."""
     settings = site.settings
     if not reading.examples.sources.guessed_persons or settings.is_always_noisy or settings.validate_only:
         return None
     from ..recipes.chat.redaction.guesses import costly_guesses
 
-    columns, share = costly_guesses(recipe, reading.sheet, reading.examples)
+    columns, share = costly_guesses(cast("ChatTrainer", recipe), reading.sheet, reading.examples)
     return CostlyGuess(columns, share) if columns else None
 
 

@@ -9,15 +9,14 @@ import numpy as np
 import torch
 
 from .._compute.memory import has_checkpointing, set_checkpointing, transformer_of
-from ..recipes import Recipe
 from ..recipes.memory import build, reset_budget
-from ..recipes.trainer import copy_of
+from ..recipes.protocol import RecipeProtocol, copy_of
 
 
 class SharedModel:
     """One model for all members. Each member gets a copy of the recipe, and so has caches of its own."""
 
-    def __init__(self, recipe: Recipe) -> None:
+    def __init__(self, recipe: RecipeProtocol) -> None:
         self.recipe = recipe
         self.net: Any = None
         self.load()
@@ -41,13 +40,13 @@ class SharedModel:
     def release(self) -> None:
         self.net, self.transformer, self.initial = None, None, []
 
-    def recipe_for(self, split_salt: str | None) -> Recipe:
+    def recipe_for(self, split_salt: str | None) -> RecipeProtocol:
         """Return a copy of the recipe that shares the objects that build() has loaded, such as the tokenizer."""
         own = copy_of(self.recipe)
         own.split_salt, own.cache_file = split_salt, None
         return own
 
-    def begin_turn(self, recipe: Recipe, seed: bytes) -> None:
+    def begin_turn(self, recipe: RecipeProtocol, seed: bytes) -> None:
         """Reset the model and the global random generators. A recipe makes a new optimizer for each round."""
         with torch.no_grad():
             for module, name, tensor, value in self.initial:

@@ -42,6 +42,7 @@ from .settings import Settings
 
 if TYPE_CHECKING:
     from ..recipes import Examples
+    from ..recipes.chat.trainer import ChatTrainer
 
 # A forecast times this many prompts, once with one new token and once with this many more.
 TIMED_ROWS, TIMED_TOKENS = 16, 4
@@ -94,7 +95,7 @@ def counted_fields(
 class SiteTest(ABC):
     """Tests versions on the same rows. With a folder it keeps their scores there, but no text."""
 
-    def __init__(self, settings: Settings, recipe: Any, rows: Sequence[Any], folder: Path | None) -> None:
+    def __init__(self, settings: Settings, recipe: ChatTrainer, rows: Sequence[Any], folder: Path | None) -> None:
         self.settings, self.recipe, self.rows, self.folder = settings, recipe, rows, folder
 
     @abstractmethod
@@ -165,7 +166,7 @@ class SiteTest(ABC):
 class TaskTest(SiteTest):
     """Tests versions on the rows of a declared task."""
 
-    def __init__(self, settings: Settings, recipe: Any, examples: Examples, folder: Path | None = None) -> None:
+    def __init__(self, settings: Settings, recipe: ChatTrainer, examples: Examples, folder: Path | None = None) -> None:
         assert settings.spec.declaration
         super().__init__(settings, recipe, rows_of(examples), folder)
         self.task, self.options = settings.spec.declaration, PredictOptions(system=settings.system)
@@ -211,4 +212,4 @@ class TaskTest(SiteTest):
         """Take the answers to be as long as the expected ones."""
         prompts = predictor.prompts(self.sheet(), self.options)[0].values()
         encoded = [predictor.answerer.encode(with_system(one.messages, self.options.system)) for one in prompts]
-        return encoded, [len(self.recipe.encoder.ids(one.expected)) for one in prompts]
+        return encoded, [len(self.recipe.encoding.encoder.ids(one.expected or "")) for one in prompts]

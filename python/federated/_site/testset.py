@@ -23,15 +23,16 @@ from .releases.history import RowHistory
 from .settings import Settings
 
 if TYPE_CHECKING:
-    from ..recipes import Examples, Recipe
+    from ..recipes import Examples
+    from ..recipes.protocol import RecipeProtocol
 
 MAX_CAUSES = 5
 
 
-def with_test_rows(reading: Reading, recipe: Recipe, settings: Settings, history: RowHistory) -> Reading:
+def with_test_rows(reading: Reading, recipe: RecipeProtocol, settings: Settings, history: RowHistory) -> Reading:
     """Return the reading with the rows of the site's test file, if it has one."""
     from .._read.split import all_held_out, divided, reading_test_set
-    from ..recipes.trainer import copy_of
+    from ..recipes.protocol import copy_of
 
     if not settings.test:
         return reading
@@ -55,7 +56,7 @@ def with_test_rows(reading: Reading, recipe: Recipe, settings: Settings, history
     return replace(reading, test=Reading(file, sheet, divided(whole, ~is_known)))
 
 
-def overlap(recipe: Recipe, test: Examples, own: Examples, history: RowHistory) -> Array:
+def overlap(recipe: RecipeProtocol, test: Examples, own: Examples, history: RowHistory) -> Array:
     """Return a mask of the test rows whose person or content is in the training file, or was once trained on.
 
     That file's held-out rows count too. A cross-validation trains on them, and a copy would be evaluated twice.

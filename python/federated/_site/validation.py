@@ -32,7 +32,9 @@ from .score_sums import SLOT_COUNT, decoys
 from .settings import Settings
 
 if TYPE_CHECKING:
-    from ..recipes import Examples, Recipe
+    from ..recipes import Examples
+    from ..recipes.chat.trainer import ChatTrainer
+    from ..recipes.protocol import RecipeProtocol
     from ..recipes.sums import Predictions
 
 YEAR_SECONDS = 365 * 86400
@@ -49,7 +51,7 @@ class Turn:
     """Applies the site's terms to one task of one member. The coordinator's own checks are not trusted."""
 
     def __init__(
-        self, settings: Settings, folder: Folder, recipe: Recipe, reading: Reading, files: Mapping[str, str]
+        self, settings: Settings, folder: Folder, recipe: RecipeProtocol, reading: Reading, files: Mapping[str, str]
     ) -> None:
         self.settings, self.folder, self.recipe, self.reading = settings, folder, recipe, reading
         self.model, self.document = Path(files["FED_MODEL"]), json.loads(Path(files["FED_TASK"]).read_text())
@@ -79,7 +81,7 @@ class Turn:
         if (
             self.fold
             and isinstance(self.recipe, ExactFit)
-            and (refusal := self.recipe._fold_refusal(self.reading.examples, self.fold[1]))
+            and (refusal := self.recipe.fold_refusal(self.reading.examples, self.fold[1]))
         ):
             # The details name rare values, so they stay at the site.
             say(f"Declined a cross-validation: {refusal}.")
@@ -165,10 +167,10 @@ class Turn:
         # A site that must not evaluate answers like one without held-out rows, so it does not count as a drop-out.
         evaluates = len(data.held_out) > 0 and not self.has_old_split
         answer: dict[str, Any] = {"metrics": numbers(evaluate(net, task), evaluate) if evaluates else {}}
-        if not recipe._has_sums and not self.wants_pairs:
+        if not recipe.has_sums and not self.wants_pairs:
             return answer
-        found = recipe._predictions(net, data.held_out) if recipe._has_sums and evaluates else None
-        empty = header(len(recipe.class_names), getattr(recipe, "positive", None), recipe._is_multi_label)
+        found = recipe.predictions(net, data.held_out) if recipe.has_sums and evaluates else None
+        empty = header(len(recipe.class_names), recipe.positive, recipe.is_multi_label)
         pairs = self.pairs(data, found) if self.wants_pairs and evaluates else {}
         # A stored answer may be asked for again, with or without secure aggregation.
         for merges in (True, False) if self.validates else (not self.is_masked,):
@@ -192,7 +194,9 @@ class Turn:
             result = by_person(found.losses, data.held_out_groups)
         else:
             weights = np.array([self.recipe.example_weight(one) for one in data.held_out])
-            result = by_person(np.array(cast(Any, self.recipe)._evaluated_losses), data.held_out_groups, weights)
+            result = by_person(
+                np.array(cast("ChatTrainer", self.recipe).evaluated_losses), data.held_out_groups, weights
+            )
         # Losses on other rows must not be paired.
         rows = self.reading.evaluated_digest
         state = json.dumps([self.document["session_id"], rows, self.settings.answers], sort_keys=True)

@@ -107,7 +107,9 @@ class Descriptor:
         return self.input is Input.TEXTS and self.has_no_base
 
 
-CHAT_1 = Descriptor(trainer=".chat:Chat", input=Input.CONVERSATIONS, record="conversation", can_stay_unmerged=True)
+CHAT_1 = Descriptor(
+    trainer=".chat.trainer:ChatTrainer", input=Input.CONVERSATIONS, record="conversation", can_stay_unmerged=True
+)
 CHAT_2 = replace(
     CHAT_1,
     default_base="ibm-granite/granite-4.0-350m",

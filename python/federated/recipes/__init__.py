@@ -5,7 +5,7 @@ from __future__ import annotations
 import importlib
 import logging
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from .._bases import describe
 from .._read.sheet import FileLine, Row, Sheet
@@ -14,17 +14,19 @@ from .._version import REQUIRES_FED
 from .._workload.training import DESCRIPTORS, TrainingSpec, descriptor_named
 from ..errors import NEEDED, FederatedError
 from .context import SiteContext
+from .hooks import RecipeHooks, has_example_losses
 
 if TYPE_CHECKING:
-    from .trainer import Recipe, steps
+    from .recipe import Recipe, steps
     from .table.schema import Schema
+    from .trainer import RecipeTrainer
 else:
 
     def __getattr__(name):
         # These import PyTorch, which a table's predictions do without.
         if name not in ("Recipe", "steps"):
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(importlib.import_module(".trainer", __name__), name)
+        return getattr(importlib.import_module(".recipe", __name__), name)
 
 
 __all__ = [
@@ -49,9 +51,10 @@ RECIPES = {name: revisions[-1].trainer for name, revisions in DESCRIPTORS.items(
 TABULAR = [name for name, known in DESCRIPTORS.items() if known[0].is_tabular]
 
 
-def recipe_class(name: str, revision: int | None = None) -> type[Recipe]:
+def recipe_class(name: str, revision: int | None = None) -> type[RecipeHooks]:
     """Return the class of a built-in recipe or of `module:class`. Refuse one that is older than `revision`."""
-    from .trainer import Recipe
+    from .recipe import Recipe
+    from .trainer import RecipeTrainer
 
     if name not in RECIPES and ":" not in name:
         raise FederatedError(f'there is no recipe "{name}"; use {", ".join(RECIPES)} or MODULE:CLASS')
@@ -61,12 +64,10 @@ def recipe_class(name: str, revision: int | None = None) -> type[Recipe]:
     except (ImportError, AttributeError, ValueError) as error:
         advice = f". {NEEDED}" if name in RECIPES else ""
         raise FederatedError(f'recipe "{name}" cannot be loaded: {error}{advice}') from None
-    if not isinstance(found, type) or not issubclass(found, Recipe):
+    if not isinstance(found, type) or not issubclass(found, (Recipe, RecipeTrainer)):
         raise FederatedError(f'recipe "{name}" is not a subclass of federated.recipes.Recipe')
-    lacking = set(found.__abstractmethods__)
-    if found.example_losses is Recipe.example_losses and (
-        found.train is Recipe.train or found.evaluate is Recipe.evaluate
-    ):
+    lacking, base = set(found.__abstractmethods__), Recipe if issubclass(found, Recipe) else RecipeTrainer
+    if not has_example_losses(found) and (found.train is base.train or found.evaluate is base.evaluate):
         lacking.add("example_losses")
     if lacking:
         raise FederatedError(f'recipe "{name}" does not define {", ".join(sorted(lacking))}')
@@ -78,24 +79,27 @@ def recipe_class(name: str, revision: int | None = None) -> type[Recipe]:
     return found
 
 
-def recipe_of(training: Mapping[str, Any], split_salt: str | None = None) -> Recipe:
+def built_in_trainer(name: str, training: Mapping[str, Any]) -> RecipeTrainer:
+    """Construct a trainer that a descriptor names."""
+    return cast("type[RecipeTrainer]", recipe_class(name))(training)
+
+
+def recipe_of(training: Mapping[str, Any], split_salt: str | None = None) -> RecipeTrainer:
     """The recipe that a workload's `training` names. Without a `recipe_revision` it is revision 1."""
     from .custom import adapted
 
     spec = TrainingSpec.parse(training)
     # This refuses an unknown recipe or revision. The descriptor may name a variant.
     kind = recipe_class(spec.recipe, spec.revision)
-    recipe = (adapted(kind) if spec.is_custom else recipe_class(spec.trainer))(training)
+    recipe = adapted(kind, training) if spec.is_custom else built_in_trainer(spec.trainer, training)
     recipe.split_salt = split_salt
     return recipe
 
 
-def recipe_in(context: SiteContext, training: Mapping[str, Any]) -> Recipe:
+def recipe_in(context: SiteContext, training: Mapping[str, Any]) -> RecipeTrainer:
     """Return a workload's recipe with all of a site's decisions."""
     recipe = recipe_of(training, context.split_salt)
-    recipe._bind_context(context)
-    # A custom recipe may hide the property behind an attribute of its class.
-    recipe.cache_file = context.cache_file
+    recipe.bind_context(context)
     return recipe
 
 
@@ -110,11 +114,14 @@ def schema_of(training: Mapping[str, Any]) -> Schema:
 
 def new_training(recipe: str, **options: Any) -> dict[str, Any]:
     """The `training` of a new workload with the newest revision of a recipe. A base model is added as "base"."""
+    from .trainer import RecipeTrainer, renamed
+
     found = recipe_class(recipe)
+    stored = found.stored_options(options) if issubclass(found, RecipeTrainer) else renamed(options, found.options)
     training = {
         "recipe": recipe,
         "recipe_revision": found.recipe_revision,
-        "options": found.stored_options(options),
+        "options": stored,
         "requires_fed": REQUIRES_FED,
     }
     if descriptor_named(recipe).adapts_chat_template:
@@ -129,7 +136,7 @@ def with_privacy(training: Mapping[str, Any], epsilon: Any, privacy: Mapping[str
     recipe = recipe_of(training)
     if (spec := TrainingSpec.parse({**training, "privacy": privacy})).has_private_adapter:
         # This trainer has defaults of its own.
-        recipe = recipe_class(spec.trainer)(training)
+        recipe = built_in_trainer(spec.trainer, training)
     return {
         **training,
         "options": {**recipe.private_options, **training["options"]},

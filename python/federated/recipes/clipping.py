@@ -10,7 +10,8 @@ import torch
 from torch import Tensor, nn
 
 from .._compute.gradients import flattened, unflattened
-from .loop import Objective, Replay, backward
+from .computation import Replay
+from .loop import Objective, backward
 
 type Unit = Sequence[Any]
 # The rows whose gradients are found in one pass. The norms take time that grows with the square of this.

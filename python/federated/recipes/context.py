@@ -60,11 +60,11 @@ class SiteContext:
 
 
 class HasContext(Protocol):
-    _site_context: SiteContext
+    site_context: SiteContext
 
-    def _bind_context(self, context: SiteContext) -> None: ...
+    def bind_context(self, context: SiteContext) -> None: ...
 
 
 def rebind(recipe: HasContext, **changes: Any) -> None:
     """Give a recipe a context that differs from its present one only in these fields."""
-    recipe._bind_context(replace(recipe._site_context, **changes))
+    recipe.bind_context(replace(recipe.site_context, **changes))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
 import torch
 
@@ -21,8 +21,11 @@ from ..errors import FederatedError
 from . import recipe_of
 from .lora import requested_targets
 from .memory import build
+from .protocol import RecipeProtocol
 from .public import PublicExamples
-from .trainer import Recipe
+
+if TYPE_CHECKING:
+    from .chat.trainer import ChatTrainer
 
 # A change of these keys of `training` does not change what a site's fed must be able to do.
 ADVISORY_KEYS = ("config", "given_keys", "metric_bounds", "requires_fed", "weight_rms")
@@ -63,7 +66,7 @@ def with_adapter(training: Mapping[str, Any]) -> dict[str, Any]:
         training = {**training, "options": without(training["options"], "target_modules")}
     elif not recipe.given["rank"]:
         raise FederatedError('the option "target_modules" needs an adapter; set the option "rank" to at least 1')
-    adapter = recipe._resolved_adapter()
+    adapter = recipe.resolved_adapter()
     return {**training, "adapter": adapter} if adapter else training
 
 
@@ -73,14 +76,17 @@ def with_task(training: Mapping[str, Any], answer: Mapping[str, Any] | None) -> 
         return dict(training)
     from .chat.draft import default_system
 
-    training = {**training, "options": {**training["options"], **default_system(recipe_of(training))}}
+    training = {
+        **training,
+        "options": {**training["options"], **default_system(cast("ChatTrainer", recipe_of(training)))},
+    }
     return {**training, "answer": answer} if answer else training
 
 
 def with_public_examples(training: Mapping[str, Any], examples: PublicExamples) -> dict[str, Any]:
     """Name the examples, which also show the kind of answer if no sample has."""
     training = {**training, "public_examples": examples.description}
-    answer = examples.recipe._spec.answer
+    answer = examples.recipe.spec.answer
     return {**training, "answer": answer} if answer else training
 
 
@@ -98,11 +104,11 @@ def with_defaults(training: Mapping[str, Any], config: Mapping[str, Any]) -> dic
     return {**training, "options": options, **session_defaults(recipe, config)}
 
 
-def session_defaults(recipe: Recipe, config: Mapping[str, Any]) -> dict[str, Any]:
+def session_defaults(recipe: RecipeProtocol, config: Mapping[str, Any]) -> dict[str, Any]:
     """Return the parts of `training` from which the coordinator plans a session."""
     defaults = checked_config(config if recipe.privacy else {**recipe.config, **config})
     is_chosen = defaults.keys() & {"best_metric", "best_goal", "target"}
-    if not recipe.privacy and recipe._spec.is_custom and recipe.has_example_losses and not is_chosen:
+    if not recipe.privacy and recipe.spec.is_custom and recipe.has_example_losses and not is_chosen:
         defaults["best_metric"] = "loss"
     # auto_settings would replace a given setting that equals the recipe's default.
     keys = [key for key in ("local_epochs", "learning_rate") if key in config]
@@ -119,31 +125,31 @@ def with_weight_size(training: Mapping[str, Any], net: Any) -> dict[str, Any]:
     return dict(training)
 
 
-def creation_notes(recipe: Recipe) -> Iterator[str]:
+def creation_notes(recipe: RecipeProtocol) -> Iterator[str]:
     """Yield the notes that a creator should read before the base model is loaded."""
-    yield from recipe._creation_notes()
-    if (task := recipe._spec.declaration) and not task.kind:
+    yield from recipe.creation_notes()
+    if (task := recipe.spec.declaration) and not task.kind:
         yield (
             "Without --like, the kind of answer is not known. All sites read cells as their file's format spells them,"
             " so the same rows can teach different answers."
         )
 
 
-def check_limits(recipe: Recipe) -> None:
+def check_limits(recipe: RecipeProtocol) -> None:
     """Refuse a max_length or system message with which no example fits, and warn of a limit beyond the base's."""
-    encoding, limit = cast(Any, recipe), recipe.given.get("longest") or recipe.given["max_length"]
-    if not recipe._spec.descriptor.generates_text:
-        context = encoding.tokenizer.model_max_length
+    trainer, limit = cast(Any, recipe), recipe.given.get("longest") or recipe.given["max_length"]
+    if not recipe.spec.descriptor.generates_text:
+        context = trainer.tokenizer.model_max_length
     else:
-        task, context = recipe._spec.declaration, encoding.context_length
+        task, context = recipe.spec.declaration, trainer.encoding.context_length
         prompt = task.prompt(["a"] * len(task.inputs)) if task else [{"role": "user", "content": "a"}]
-        if problem := encoding.length_problem([*prompt, {"role": "assistant", "content": "a"}]):
+        if problem := trainer.encoding.length_problem([*prompt, {"role": "assistant", "content": "a"}]):
             raise FederatedError(f"with these options, even the shortest example would be left out: {problem}")
     if context < limit:
         warn(f"max_length is {limit}, but the base model takes at most {context} tokens")
 
 
-def tried_model(recipe: Recipe) -> Any:
+def tried_model(recipe: RecipeProtocol) -> Any:
     """Build a workload's first model. Refuse a base on which a built-in recipe cannot compute a gradient."""
     if not recipe.is_built_in or "base" not in recipe.training:
         return build(recipe)
@@ -157,14 +163,14 @@ def tried_model(recipe: Recipe) -> Any:
         # An architecture that the libraries support only in part fails with any exception.
         reason = one_line(f"{type(error).__name__}: {error!s:.300}").rstrip(".")
         raise FederatedError(
-            f'the recipe "{recipe._spec.recipe}" cannot train the base model "{recipe._spec.base["name"]}": {reason}.'
+            f'the recipe "{recipe.spec.recipe}" cannot train the base model "{recipe.spec.base["name"]}": {reason}.'
             " Choose another base model, or leave out the option target_modules if you have set it"
         ) from error
     return net
 
 
-def try_gradient(recipe: Recipe, net: Any) -> None:
-    if not (examples := recipe._trial_examples()):
+def try_gradient(recipe: RecipeProtocol, net: Any) -> None:
+    if not (examples := recipe.trial_examples()):
         return
     trained = [parameter for parameter in net.parameters() if parameter.requires_grad]
     try:

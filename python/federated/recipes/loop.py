@@ -13,7 +13,6 @@ import torch
 
 from .._bases.memory import free_memory, is_out_of_memory
 from .._compute.graphs import release_graphs
-from .._compute.memory import MemoryBudget
 from .._island.models.modules import report_step
 from .._island.task import Task, state_of, view_of
 from .._read.cells import Array
@@ -21,6 +20,7 @@ from .._read.split import ExampleArray, take
 from .._util.progress import progress
 from .._util.text import say, warn
 from .checkpoint import Checkpoint
+from .computation import Computation, Replay
 
 # The share of a round's steps in which the learning rate rises. The optimizer starts anew in each round, and its first
 # steps are erratic.
@@ -36,29 +36,22 @@ EXACT_MEAN = {
 }
 
 
-# It adds the gradient of a micro-batch's weighted losses over a divisor to the parameters, and returns their sum. It
-# returns None if the micro-batch needs an ordinary backward pass.
-type Replay = Callable[[Sequence[Any], float], torch.Tensor | None]
-
-
 class Objective(Protocol):
     """What the loop needs of a recipe."""
 
     max_grad_norm: float
     anneals: bool
-    _memory_budget: MemoryBudget
 
+    @property
+    def computation(self) -> Computation: ...
     @property
     def micro_batch_tokens(self) -> int: ...
     def example_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor: ...
     def example_length(self, example: Any) -> int: ...
-    def _try_packing(self, net: Any) -> None: ...
-    def _prepare_steps(self, net: Any, task: Task) -> None: ...
-    def _begin_replays(self, net: Any) -> Replay | None: ...
-    def _make_room(self, net: Any) -> bool: ...
-    def _packed_lengths(self, examples: Iterable[Any]) -> Iterator[int]: ...
+    def prepare_steps(self, net: Any, task: Task) -> None: ...
+    def make_room(self, net: Any) -> bool: ...
     def example_weight(self, example: Any) -> float: ...
-    def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]: ...
+    def redrawn(self, examples: Sequence[Any]) -> Sequence[Any]: ...
     def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer: ...
 
 
@@ -156,10 +149,10 @@ def micro_batches(recipe: Objective, examples: Sequence[Any]) -> Iterator[Sequen
     """Parts with examples of similar length, which need little padding and a bounded amount of memory."""
     lengths = lengths_of(recipe, examples)
     order = np.argsort(-lengths, kind="stable")
-    begin, budget = 0, recipe._memory_budget
+    begin, budget = 0, recipe.computation.budget
     while begin < len(order):
         limit = int(min(recipe.micro_batch_tokens, budget.tokens))
-        size = count_within(recipe._packed_lengths(examples[index] for index in order[begin:]), limit)
+        size = count_within(recipe.computation.packed_lengths(examples[index] for index in order[begin:]), limit)
         size = size or max(1, limit // lengths[order[begin]])
         if budget.answer_cost:
             costs = token_costs(recipe, take(examples, order[begin : begin + size]))
@@ -170,33 +163,33 @@ def micro_batches(recipe: Objective, examples: Sequence[Any]) -> Iterator[Sequen
 
 def computed_lengths(recipe: Objective, part: Sequence[Any]) -> Array:
     """Return the tokens that are computed for each example of a micro-batch, whether it is packed or padded."""
-    packed = list(recipe._packed_lengths(part))
+    packed = list(recipe.computation.packed_lengths(part))
     return np.array(packed) if len(packed) == len(part) else np.full(len(part), lengths_of(recipe, part).max())
 
 
 def token_costs(recipe: Objective, part: Sequence[Any]) -> Array:
     """Return the share of the budget that each example of a micro-batch takes, with its padding and logits."""
-    return np.asarray(computed_lengths(recipe, part) + recipe._memory_budget.answer_cost * weights_of(recipe, part))
+    return np.asarray(computed_lengths(recipe, part) + recipe.computation.budget.answer_cost * weights_of(recipe, part))
 
 
 def shrink_micro_batches(recipe: Objective, examples: Sequence[Any]) -> bool:
     """Halve the budget of a micro-batch, unless each has only one of these examples."""
     if costs := [token_costs(recipe, part).sum() for part in micro_batches(recipe, examples) if len(part) > 1]:
-        recipe._memory_budget = recipe._memory_budget._replace(tokens=max(costs) // 2)
+        recipe.computation.budget = recipe.computation.budget._replace(tokens=max(costs) // 2)
         warn("the device ran out of memory, so the step is repeated with smaller micro-batches")
     return bool(costs)
 
 
 def within_memory[T](recipe: Objective, net: Any, examples: Any, compute: Callable[[], T]) -> T:
     """Return `compute()`, repeating it with smaller micro-batches of these examples while it runs out of memory."""
-    recipe._try_packing(net)
+    recipe.computation.try_packing(net)
     while True:
         try:
             return compute()
         except RuntimeError as error:
             if not is_out_of_memory(error):
                 raise
-            if not (release_graphs() or shrink_micro_batches(recipe, examples) or recipe._make_room(net)):
+            if not (release_graphs() or shrink_micro_batches(recipe, examples) or recipe.make_room(net)):
                 raise
         # Within the handler, the traceback would keep the failed attempt's tensors.
         free_memory()
@@ -274,11 +267,11 @@ def take_steps(recipe: Objective, net: Any, task: Task, checkpoint: Checkpoint, 
         state_of(task).heeds_term = True
     for _step in range(done):
         report_step(parameters)
-    recipe._prepare_steps(net, task)
-    replay = recipe._begin_replays(net)
+    recipe.prepare_steps(net, task)
+    replay = recipe.computation.begin_replays(net)
     # Nothing in a step reads from a GPU, so the next batch is drawn while the last one is still being computed.
     for step, batch in enumerate(steps(task, done), done):
-        drawn = recipe._redrawn(batch)
+        drawn = recipe.redrawn(batch)
         device = parameters[0].device
         losses = backward(recipe, net, drawn, divisor, optimizer.zero_grad, replay)
         if parameters[0].device != device:

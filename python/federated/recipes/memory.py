@@ -30,7 +30,7 @@ from .loop import Objective, computed_lengths, lengths_of, weights_of
 
 
 def reset_budget(recipe: Objective) -> None:
-    recipe._memory_budget = MemoryBudget()
+    recipe.computation.budget = MemoryBudget()
 
 
 def build(recipe: Any) -> Any:
@@ -40,7 +40,7 @@ def build(recipe: Any) -> Any:
     # The new model has no gradient checkpointing yet.
     reset_budget(recipe)
     try:
-        return with_cpu_fallback(recipe.device, recipe._build_model, lambda: setattr(recipe, "device", "cpu"))
+        return with_cpu_fallback(recipe.device, recipe.build_model, lambda: setattr(recipe, "device", "cpu"))
     except RuntimeError as error:
         if not is_out_of_memory(error):
             raise
@@ -56,7 +56,7 @@ def fit(recipe: Any, net: Any, examples: Sequence[Any]) -> None:
     had_checkpointing = has_checkpointing(base)
     while True:
         try:
-            recipe._memory_budget = with_memory_of_graphs(lambda: fitted_budget(recipe, net, examples))
+            recipe.computation.budget = with_memory_of_graphs(lambda: fitted_budget(recipe, net, examples))
             return
         except (ExampleTooLarge, RuntimeError) as error:
             if not (isinstance(error, ExampleTooLarge) or is_out_of_memory(error)) or not can_move(recipe, net):
@@ -72,7 +72,7 @@ def make_room(recipe: Any, net: Any) -> bool:
     if is_trained and base.supports_gradient_checkpointing and not has_checkpointing(base):
         warn("the device ran out of memory, so training continues with gradient checkpointing")
         set_checkpointing(base, True)
-        recipe._memory_budget = recipe._memory_budget._replace(has_checkpointing=True)
+        recipe.computation.budget = recipe.computation.budget._replace(has_checkpointing=True)
     elif can_move(recipe, net):
         move_to_cpu(recipe, net)
     else:
@@ -105,8 +105,8 @@ def activation_bytes(recipe: Objective, net: Any, example: Any) -> int:
 
 def fitted_budget(recipe: Any, net: Any, examples: Sequence[Any]) -> MemoryBudget:
     """Return the budget of a micro-batch of these examples. It is measured again only if they have grown."""
-    known: MemoryBudget = recipe._memory_budget
-    logit_bytes = recipe._logit_bytes(net)
+    known: MemoryBudget = recipe.computation.budget
+    logit_bytes = recipe.computation.logit_bytes(net)
     padded, logits = lengths_of(recipe, examples), weights_of(recipe, examples) * logit_bytes
     # A copy of a recipe may bring a budget that was measured on an earlier model.
     is_valid = known.has_checkpointing == has_checkpointing(transformer_of(net))
@@ -117,4 +117,4 @@ def fitted_budget(recipe: Any, net: Any, examples: Sequence[Any]) -> MemoryBudge
     sizes = ExampleSizes(computed, logits, int(padded.max()), logit_bytes)
     budget = measure_budget(net, sizes, lambda index: activation_bytes(recipe, net, examples[index]), recipe.memory)
     # The graphs keep their memory, also while an ordinary pass checks one of them.
-    return budget._replace(tokens=budget.tokens // 2) if recipe._has_graphs(net) else budget
+    return budget._replace(tokens=budget.tokens // 2) if recipe.computation.has_graphs(net) else budget

@@ -21,10 +21,10 @@ from .._util.progress import tracked
 from .._workload.training import TRAINS
 from ..errors import FederatedError
 from .clipping import ROWS_AT_ONCE, Unit, clip_factors, parts
+from .hooks import Statistic, overrides
 from .loop import micro_batches
 from .privacy_option import check_keys
-from .protocol import ExactFit, Statistic, TableRecipe
-from .trainer import Recipe
+from .protocol import ExactFit, RecipeProtocol, TableRecipe
 from .targets import correct_shares
 
 DEFAULTS = {"delta": 1e-5, "sampling_rate": 0.2, "steps": 10}
@@ -32,20 +32,20 @@ DEFAULTS = {"delta": 1e-5, "sampling_rate": 0.2, "steps": 10}
 DIVISOR = 200
 
 
-def new_terms(recipe: Recipe, epsilon: Any, given: Mapping[str, Any]) -> dict[str, Any]:
+def new_terms(recipe: RecipeProtocol, epsilon: Any, given: Mapping[str, Any]) -> dict[str, Any]:
     """The "privacy" of a new workload. The coordinator checks the ranges."""
     defaults = {**DEFAULTS, **recipe.private_training}
-    check_keys(given, [*defaults, TRAINS] if recipe._spec.descriptor.private_adapter_trainer else defaults)
+    check_keys(given, [*defaults, TRAINS] if recipe.spec.descriptor.private_adapter_trainer else defaults)
     if type(epsilon) not in (int, float) or not 0.1 <= epsilon <= 100:
         raise FederatedError(f"epsilon must be a number between 0.1 and 100, but is {epsilon!r:.40}")
     refuse_own_loop(recipe)
     return {"epsilon": epsilon, "unit": "person" if recipe.given.get("group") else "row", **defaults, **given}
 
 
-def refuse_own_loop(recipe: Recipe) -> None:
+def refuse_own_loop(recipe: RecipeProtocol) -> None:
     if isinstance(recipe, ExactFit):
         raise FederatedError('a regression must be exact, so it cannot be used with epsilon; use the recipe "table"')
-    if not recipe.has_example_losses or not type(recipe).train.__module__.startswith(f"{__package__}."):
+    if not recipe.has_example_losses or overrides(recipe.defining_class, "train"):
         raise FederatedError(
             f'recipe "{recipe.training["recipe"]}" cannot be used with epsilon, because it has its own train().'
             " Record-level privacy needs a recipe that only defines example_losses()"
@@ -130,7 +130,7 @@ def split_of(task: Task) -> tuple[str, int]:
 class PrivateTrainer:
     """Takes the place of a recipe's `train` and `evaluate` under record-level privacy."""
 
-    def __init__(self, recipe: Recipe, paid: Paid | None = None) -> None:
+    def __init__(self, recipe: RecipeProtocol, paid: Paid | None = None) -> None:
         refuse_own_loop(recipe)
         self.recipe = recipe
         self.paid: Paid = {} if paid is None else paid
@@ -148,7 +148,7 @@ class PrivateTrainer:
             # This round takes no step, so there is nothing to add the term to.
             task.proximal(net)
         else:
-            with frozen(recipe._frozen_under_noise(net) if isinstance(recipe, TableRecipe) else ()):
+            with frozen(recipe.frozen_under_noise(net) if isinstance(recipe, TableRecipe) else ()):
                 # A session leaves the learning rate and the clip norm to the recipe.
                 self.descend(net, task, units, {**recipe.private_training, **mechanism})
         if changed := [name for name, now in net.named_buffers() if not torch.equal(now, buffers.get(name, now))]:
@@ -163,10 +163,10 @@ class PrivateTrainer:
 
     def descend(self, net: Any, task: Task, units: Sequence[Unit], mechanism: Mapping[str, Any]) -> None:
         recipe, clip_norm = self.recipe, mechanism["clip_norm"]
-        parameters, optimizer, clipped_sum = recipe._descent(net, task, mechanism)
+        parameters, optimizer, clipped_sum = recipe.descent(net, task, mechanism)
         for _ in tracked(range(mechanism["steps"]), f"round {task.round}/{task.total_rounds}", delay=0):
             sample = [units[index] for index in poisson_sample(len(units), mechanism["sampling_rate"]).tolist()]
-            sums = clipped_sum([list(recipe._redrawn(unit)) for unit in sample])
+            sums = clipped_sum([list(recipe.redrawn(unit)) for unit in sample])
             for parameter, summed in zip(parameters, sums, strict=True):
                 noise = gaussian(summed.shape or (1,), mechanism["noise_multiplier"] * clip_norm).view_as(summed)
                 parameter.grad = ((summed.cpu() + noise) / DIVISOR).to(parameter)

@@ -1,18 +1,19 @@
-"""Lists everything that a site, a simulation or a creator may ask of a recipe.
+"""Lists everything that a site, a simulation or a creator may ask of a recipe, besides the hooks of `hooks.py`.
 
-Users subclass `Recipe` and choose their own names, so the members that they should not override or shadow begin with
-an underscore, as those of a named tuple do. Other packages may use these, and no other member with an underscore.
+Other packages know a recipe by these types, so mypy refuses any other member. Code that serves only some built-in
+recipes names their class instead, such as `ChatTrainer` with its parts.
 """
 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
+from typing import TYPE_CHECKING, Any, ClassVar, Self
 
-from ..errors import FederatedError
+from .hooks import RecipeHooks, has_example_losses
 
 if TYPE_CHECKING:
     import torch
@@ -22,38 +23,36 @@ if TYPE_CHECKING:
     from .._read.split import Examples
     from .._workload.training import TrainingSpec
     from .clipping import Descent
+    from .computation import Computation
     from .context import SiteContext
-    from .loop import Replay
+    from .placement import Placement
     from .sums import Predictions
 
 
-class Statistic(NamedTuple):
-    """A sum of vectors of `size` numbers, which a round releases with noise in place of training."""
+class RecipeProtocol(RecipeHooks):
+    """Declares the members in the order of a row's way. `RecipeTrainer` implements those that are abstract."""
 
-    size: int
-    # A row for each example, made from that example alone. A unit's mean row is clipped to norm 1.
-    contributions: Callable[[Sequence[Any]], torch.Tensor]
-    # Puts the noisy sum into the model.
-    store: Callable[[torch.Tensor], None]
-    # Its name at the gate, unless the consent screen counts it among the weights.
-    content: str | None = None
-
-
-class RecipeProtocol(ABC):
-    """Declares a recipe's methods in the order of a row's way. `Recipe` implements all but three of them."""
-
-    training: Mapping[str, Any]
-    _site_context: SiteContext
-
-    @property
-    @abstractmethod
-    def _spec(self) -> TrainingSpec:
-        """The parsed `training`."""
+    # The parsed `training`.
+    spec: TrainingSpec
+    # The terms of record-level privacy, or None. A session can turn it on, so only `spec` may shape the model.
+    privacy: Mapping[str, Any] | None
+    site_context: SiteContext
+    placement: Placement
+    computation: Computation
 
     @property
     def is_built_in(self) -> bool:
         """Return False for a user's class, whose loss, columns and state the product does not know. See custom.py."""
-        return not self._spec.is_custom
+        return not self.spec.is_custom
+
+    @property
+    def defining_class(self) -> type[RecipeHooks]:
+        """The class that defines the hooks. For an adapter, it is the user's."""
+        return type(self)
+
+    @abstractmethod
+    def copied(self) -> Self:
+        """Return a copy with its own caches. Call `copy_of()`, which also binds it to its context."""
 
     # Creating a workload
 
@@ -61,143 +60,158 @@ class RecipeProtocol(ABC):
         """Return options that depend on the creator's copy of the base. A workload stores them, so all sites agree."""
         return {}
 
-    def _resolved_adapter(self) -> dict[str, Any] | None:
+    def resolved_adapter(self) -> dict[str, Any] | None:
         """Return the part "adapter" of a new workload's `training`, if the recipe puts LoRA on a language model."""
         return None
 
-    def _creation_notes(self) -> Iterable[str]:
+    def creation_notes(self) -> Iterable[str]:
         """Return the lines that tell a workload's creator what it asks of a site. No model is loaded for them."""
         return ()
 
-    def _trial_examples(self) -> Sequence[Any]:
+    def trial_examples(self) -> Sequence[Any]:
         """Return made-up examples on which a base is tried before its workload is created."""
         return ()
 
-    def metric_bounds(self) -> dict[str, float]:
-        """Return each metric's largest absolute value, for secure aggregation. The coordinator has standard ones."""
-        return {}
+    def answer_texts(self, example: Any) -> list[str]:
+        """Return the answers or labels of an example, which a workload with public examples publishes."""
+        return []
 
     # Reading a site's rows
 
     @abstractmethod
-    def _bind_context(self, context: SiteContext) -> None:
+    def bind_context(self, context: SiteContext) -> None:
         """Apply a site's decisions. They are no argument of the constructor, which custom recipes override."""
 
+    @property
+    def split_salt(self) -> str | None:
+        """This makes each site hold out other examples. It is None if the site has stored no salt."""
+        return self.site_context.split_salt
+
+    @split_salt.setter
+    def split_salt(self, salt: str | None) -> None:
+        self.site_context = replace(self.site_context, split_salt=salt)
+
+    @property
+    def cache_file(self) -> Path | None:
+        """This file keeps what the recipe has computed from the data. Its folder exists once the site has joined."""
+        return self.site_context.cache_file
+
+    @cache_file.setter
+    def cache_file(self, file: Path | None) -> None:
+        self.site_context = replace(self.site_context, cache_file=file)
+
+    @property
     @abstractmethod
-    def read_data(self, path: Path, answers: Mapping[str, str]) -> Sheet:
-        """Read the rows of a site's data. `answers` are the answers to earlier questions."""
+    def reads_own_files(self) -> bool:
+        """Return whether `read_data` does more than read rows, so that it cannot take those of one tenant."""
+
+    @property
+    def model_columns(self) -> Sequence[str]:
+        """The inputs and the target of a model for tables, by their names in the workload."""
+        return ()
 
     @abstractmethod
-    def examples(self, sheet: Sheet) -> Examples:
-        """Turn the rows into the examples that the model is trained on."""
+    def group_column(self, sheet: Sheet) -> str | None:
+        """Return the column whose rows stay on one side: the site's choice, or else the workload's option `group`."""
 
-    @abstractmethod
-    def hold_out(self, sheet: Sheet, examples: Mapping[int, Any], left_out: Mapping[int, str]) -> Examples:
-        """Split the examples, which are given by line. The rows of one group, such as a patient, stay on one side."""
+    def split_keys(self, examples: Iterable[Any]) -> Iterable[Any]:
+        """Return a key for each example. Equal keys stay on one side of the split, so by default duplicates do."""
+        return examples
 
-    def _restricted(self, sheet: Sheet, examples: Examples) -> Examples:
+    def restricted(self, sheet: Sheet, examples: Examples) -> Examples:
         """Repeat for a part of the sheet's examples whatever `examples` has counted or checked across rows."""
         return examples
 
     # Asking for consent
 
-    @abstractmethod
-    def show(self, example: Any) -> str:
-        """Return an example as the model will see it."""
-
-    def preview(self, examples: Examples, name: str) -> Iterable[str]:
-        """Return more lines for the dry run. Files that it writes to the current folder begin with `name`."""
-        return ()
-
-    def _disclosures(self, examples: Examples) -> Iterable[str]:
+    def disclosures(self, examples: Examples) -> Iterable[str]:
         """Return the consent screen's lines on the descriptor's contents. It shows them only if these are sent."""
         return ()
 
-    def _before_and_after(self, example: Any) -> tuple[Sequence[str], Sequence[str]]:
+    def before_and_after(self, example: Any) -> tuple[Sequence[str], Sequence[str]]:
         """Return the texts of an example as the file has them, and as one training step does."""
         return (), ()
 
-    # Whether an example has any number of the classes instead of one.
-    _is_multi_label = False
+    # A classifier has the names of its classes, and says whether an example has any number of them instead of one.
+    class_names: list[str]
+    is_multi_label = False
+    # A binary classifier's metrics are those of the class with this index.
+    positive: int | None = None
 
     def label(self, example: Any) -> str | None:
         """Return an example's class, if it has one. A simulation's report counts the examples of each class."""
         return None
 
-    def _count_labels(self, examples: Sequence[Any]) -> Counter[str]:
+    def count_labels(self, examples: Sequence[Any]) -> Counter[str]:
         return Counter(filter(None, map(self.label, examples)))
 
     # Training
 
     # The learning rate that suits tuning at one site, if it is not the default in `config`.
-    _tuning_rate: ClassVar[float | None] = None
+    tuning_rate: ClassVar[float | None] = None
+
+    @property
+    def device(self) -> str:
+        return self.placement.device
+
+    @device.setter
+    def device(self, kind: str) -> None:
+        self.placement.device = kind
+
+    @property
+    def folder(self) -> Path:
+        """The files of the base."""
+        return self.placement.folder
+
+    @folder.setter
+    def folder(self, path: Path) -> None:
+        self.placement.folder = path
+
+    @property
+    @abstractmethod
+    def micro_batch_tokens(self) -> int:
+        """The most tokens of a micro-batch, padding included."""
 
     @abstractmethod
-    def build(self) -> torch.nn.Module:
-        """Build the model that is trained."""
+    def autocast(self) -> torch.autocast:
+        """Return a context that computes in bfloat16 if the device is fast with it."""
 
-    def _build_model(self) -> torch.nn.Module:
-        """Call `build()`. The product calls this method, which users do not override."""
-        return self.build()
+    @property
+    def has_example_losses(self) -> bool:
+        return has_example_losses(self.defining_class)
+
+    @abstractmethod
+    def make_room(self, net: Any) -> bool:
+        """Reduce what a single example needs on the device, and return whether that was possible."""
 
     @abstractmethod
     def prepare(self, net: Any, examples: Sequence[Any]) -> None:
         """Do before a round what need not be repeated in later ones, such as fitting a transformer into memory."""
 
-    @abstractmethod
-    def train(self, net: Any, task: Task) -> None:
-        """Train the model in place for one round."""
+    def prepare_steps(self, net: Any, task: Task) -> None:
+        """Do once for each of a round's examples what `redrawn` needs a model for."""
 
-    @abstractmethod
-    def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer:
-        """Return a new optimizer for one round on this many examples."""
-
-    def _prepare_steps(self, net: Any, task: Task) -> None:  # noqa: B027 - only redaction needs it
-        """Do once for each of a round's examples what `_redrawn` needs a model for."""
-
-    def _redrawn(self, examples: Sequence[Any]) -> Sequence[Any]:
+    def redrawn(self, examples: Sequence[Any]) -> Sequence[Any]:
         """Return the examples that one step trains on. Under record-level privacy, none depends on another."""
         return examples
 
-    def example_losses(self, net: Any, examples: Sequence[Any]) -> torch.Tensor:
-        """Return the loss of each example. Only a recipe with its own `train` and `evaluate` can omit it."""
-        raise FederatedError(f'recipe "{self.training["recipe"]}" does not define example_losses()')
-
-    def example_length(self, example: Any) -> int:
-        """Return its size in tokens, at least 1. Examples of similar length share a micro-batch."""
-        return 1
-
-    def example_weight(self, example: Any) -> float:
-        """Return the weight of its loss."""
-        return 1.0
-
-    def _try_packing(self, net: Any) -> None:  # noqa: B027 - most recipes do not pack
-        """Find out whether this model's examples can be packed. The sizes of micro-batches depend on it."""
-
-    def _packed_lengths(self, examples: Iterable[Any]) -> Iterator[int]:
-        """Yield the tokens that each example adds to one packed sequence. Stop at an example that must be padded."""
-        return iter(())
-
-    def _has_graphs(self, net: Any) -> bool:
-        """Return whether the device replays this model's micro-batches as CUDA graphs."""
-        return False
-
-    def _begin_replays(self, net: Any, is_isolated: bool = False) -> Replay | None:
-        """Return the function that replays the micro-batches of one round, if there are graphs."""
-        return None
-
-    def _logit_bytes(self, net: Any) -> int:
-        """Return the memory of the logits for each unit of `example_weight`."""
-        return 0
-
     # Training with record-level privacy
 
+    # DP-SGD uses this learning rate for Adam, and clips each unit's gradient to this norm.
+    private_training: ClassVar[Mapping[str, float]] = {"learning_rate": 0.002, "clip_norm": 1.0}
+    # These options have other defaults in a workload with record-level privacy.
+    private_options: ClassVar[Mapping[str, Any]] = {}
+
+    @property
+    def protects_persons(self) -> bool:
+        return bool(self.privacy and self.privacy["unit"] == "person")
+
     @abstractmethod
-    def _with_privacy(self) -> Any:
+    def with_privacy(self) -> Self:
         """Return the recipe for a session that chooses record-level privacy. It trains the same model."""
 
     @abstractmethod
-    def _descent(self, net: Any, task: Task, mechanism: Mapping[str, Any]) -> Descent:
+    def descent(self, net: Any, task: Task, mechanism: Mapping[str, Any]) -> Descent:
         """Return what a round of DP-SGD trains, and how. Nothing in it may depend on the data."""
 
     @property
@@ -205,43 +219,35 @@ class RecipeProtocol(ABC):
         """Return whether only linear layers are trained, with one row for each example. This speeds up DP-SGD."""
         return False
 
-    def private_statistic(self, net: Any, task: Task) -> Statistic | None:
-        """Under record-level privacy: what this round measures, or None if it trains. The data must not decide."""
-        return None
-
     # Evaluating
-
-    @abstractmethod
-    def evaluate(self, net: Any, task: Task) -> dict[str, float]:
-        """Return the metrics of the model on the held-out examples."""
 
     @abstractmethod
     def session_metrics(self, net: Any, task: Task) -> dict[str, float]:
         """Return what a site reports: the metrics of `evaluate`, the held-out loss and the number of examples."""
 
-    def logits_and_labels(self, net: Any, examples: Sequence[Any]) -> tuple[torch.Tensor, torch.Tensor] | None:
-        """Return logits and labels for calibration, if the loss is a cross-entropy: `example_weight` rows each."""
+    def loss_cap(self, examples: Sequence[Any]) -> Callable[[torch.Tensor], torch.Tensor] | None:
+        """Return the function that caps the tokens' losses which redaction may never teach, as a session does."""
         return None
 
-    def _predictions(self, net: Any, examples: Sequence[Any]) -> Predictions:
+    def predictions(self, net: Any, examples: Sequence[Any]) -> Predictions:
         """Return the model's result on each example, in their order."""
         raise NotImplementedError
 
     @property
-    def _has_predictions(self) -> bool:
-        return type(self)._predictions is not RecipeProtocol._predictions
+    def has_predictions(self) -> bool:
+        return type(self).predictions is not RecipeProtocol.predictions
 
     @property
-    @abstractmethod
-    def _has_sums(self) -> bool:
+    def has_sums(self) -> bool:
         """Return whether the site sends sums of the predictions, from which the coordinator derives pooled metrics."""
+        return self.has_predictions and not self.privacy
 
 
 class ExactFit(ABC):
     """Holds out no rows, and is evaluated on those that it has fitted."""
 
     @abstractmethod
-    def _fold_refusal(self, examples: Examples, folds: int) -> str | None:
+    def fold_refusal(self, examples: Examples, folds: int) -> str | None:
         """Explain why the updates of any of so many folds would expose single rows, or return None."""
 
 
@@ -249,17 +255,25 @@ class TableRecipe(ABC):
     """Trains a network on a table's columns, whose cells may be missing."""
 
     @abstractmethod
-    def _count_missing(self, examples: Sequence[Any]) -> Counter[str]:
+    def count_missing(self, examples: Sequence[Any]) -> Counter[str]:
         """Count the missing cells of each input."""
 
     @abstractmethod
-    def _frozen_under_noise(self, net: Any) -> Iterable[Any]:
+    def frozen_under_noise(self, net: Any) -> Iterable[Any]:
         """Return the parameters that DP-SGD leaves alone, because their noise would cost more than they gain."""
 
     @abstractmethod
-    def _scaled_config(self, config: Mapping[str, Any], examples: int, given: Collection[str] = ()) -> dict[str, Any]:
+    def scaled_config(self, config: Mapping[str, Any], examples: int, given: Collection[str] = ()) -> dict[str, Any]:
         """Return the config for a site with this many examples. The `given` keys are those that a session has set."""
 
 
 def scaled_config(recipe: object, config: Mapping[str, Any], examples: int) -> dict[str, Any]:
-    return recipe._scaled_config(config, examples) if isinstance(recipe, TableRecipe) else dict(config)
+    return recipe.scaled_config(config, examples) if isinstance(recipe, TableRecipe) else dict(config)
+
+
+def copy_of[R: RecipeProtocol](recipe: R, privacy: Mapping[str, Any] | None = None) -> R:
+    """Return a copy with its own caches, which shares the loaded objects."""
+    own = recipe.copied()
+    own.privacy = privacy or own.privacy
+    own.bind_context(own.site_context)
+    return own

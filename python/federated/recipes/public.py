@@ -22,7 +22,7 @@ from .._workload.answer_kinds import drafted_kind, kind_of
 from .._workload.declaration import Declaration
 from .._workload.training import TrainingSpec, descriptor_named
 from ..errors import FederatedError
-from . import recipe_class, recipe_of
+from . import built_in_trainer, recipe_of
 from .context import rebind
 
 MAX_EXAMPLES, MAX_FILE_BYTES = 10_000, 20_000_000
@@ -66,7 +66,7 @@ class PublicExamples:
         rebind(self.recipe, drops_rare_words=False)
         try:
             self.sheet = self.recipe.read_data(file, answers)
-            if (task := self.recipe._spec.declaration) and not task.kind:
+            if (task := self.recipe.spec.declaration) and not task.kind:
                 self.recipe = recipe_of({**self.recipe.training, "answer": self.drafted(task).answer}, split_salt="")
             with reading_test_set():
                 self.examples = self.recipe.examples(self.sheet)
@@ -88,22 +88,22 @@ class PublicExamples:
         from .chat.loops import drafted_loops
 
         task = drafted_kind(self.sheet, task)
-        task, notes = drafted_loops(self.recipe, task, declared_examples(self.sheet, task)[0])
+        task, notes = drafted_loops(self.recipe.encoding, task, declared_examples(self.sheet, task)[0])
         self.sheet.notes += notes
         return task
 
     @cached_property
     def public_answers(self) -> list[str]:
-        found = {answer for example in self.examples.trained for answer in self.recipe._answer_texts(example)}
+        found = {answer for example in self.examples.trained for answer in self.recipe.answer_texts(example)}
         # PostgreSQL cannot store this character.
         return sorted(answer for answer in found if "\0" not in answer)
 
     @property
     def kind(self) -> str:
         """The kind of a chat model's answers: the declared one, or else the one that these examples have."""
-        if (task := self.recipe._spec.declaration) and task.kind:
+        if (task := self.recipe.spec.declaration) and task.kind:
             return str(task.kind)
-        return kind_of([answer for example in self.examples.trained for answer in self.recipe._answer_texts(example)])
+        return kind_of([answer for example in self.examples.trained for answer in self.recipe.answer_texts(example)])
 
     @cached_property
     def description(self) -> dict[str, Any]:
@@ -113,7 +113,7 @@ class PublicExamples:
         name = one_line(self.file.absolute().name.encode(errors="replace").decode())
         facts = {"file": name, "examples": len(self.examples), "sha256": hashlib.sha256(content).hexdigest()}
         if self.spec.descriptor.correcting_trainer and not self.spec.has_private_adapter:
-            facts["tokens"] = len(self.recipe._answer_tokens(self.examples.trained))
+            facts["tokens"] = len(self.recipe.answer_tokens(self.examples.trained))
         return facts
 
     def problems(self) -> Iterator[str]:
@@ -126,16 +126,16 @@ class PublicExamples:
             yield f"record-level sessions learn only the {MAX_CORRECTED_TOKENS:,} most frequent tokens of the answers"
         detector, found = Detector((), ()), dict[str, str]()
         for example in self.examples.trained:
-            found |= {plain(text): kind for text, kind in self.recipe._identifiers(example, detector).items()}
+            found |= {plain(text): kind for text, kind in self.recipe.identifiers(example, detector).items()}
         if kinds := Counter(found.values()):
             counts = ", ".join(f"{KINDS[kind]}: {count:,}" for kind, count in kinds.items())
             yield f"the public examples have identifiers ({counts}), which anybody who has the model may extract"
 
     def train(self, net: Any) -> None:
-        trainer = recipe_class(replace(self.spec, public_examples=self.description).trainer)
-        recipe: Any = trainer({**self.recipe.training, "public_examples": self.description})
+        trainer = replace(self.spec, public_examples=self.description).trainer
+        recipe: Any = built_in_trainer(trainer, {**self.recipe.training, "public_examples": self.description})
         recipe.split_salt = ""
-        recipe._learn_public(net, self.examples)
+        recipe.learn_public(net, self.examples)
 
 
 # Reads the file, given the answers to questions about it.

@@ -1,21 +1,19 @@
-"""The base class of recipes, with the options, the split and the training loop that they share."""
+"""Implements the options, the split and the training loop that all recipes share."""
 
 from __future__ import annotations
 
 import copy
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import replace
-from functools import cached_property, partial
+from collections.abc import Collection, Mapping, Sequence
+from functools import partial
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any, ClassVar
+from typing import Any, Self
 
 import torch
 
-from .._bases import device, fetch, precision
+from .._bases import device, precision
 from .._bases.loading import device_memory, load_for_training
 from .._bases.shared import shared
-from .._compute.memory import MemoryBudget, transformer_of
+from .._compute.memory import transformer_of
 from .._compute.precision import autocast
 from .._island.task import Task
 from .._read import Question, Sheet, read
@@ -26,13 +24,13 @@ from .._util.progress import progress
 from .._workload.training import TrainingSpec
 from ..errors import FederatedError
 from .clipping import Descent, clipped_sum, trainable
+from .computation import Computation
 from .context import SiteContext
-from .loop import mean_loss, steps, train_round
+from .loop import mean_loss, train_round
 from .memory import fit, make_room
 from .persons import person_key
-from .protocol import RecipeProtocol, Statistic
-
-__all__ = ["Examples", "Recipe", "Statistic", "steps"]
+from .placement import Placement
+from .protocol import RecipeProtocol, copy_of
 
 
 def renamed(given: Mapping[str, Any], known: Collection[str]) -> dict[str, Any]:
@@ -43,40 +41,19 @@ def renamed(given: Mapping[str, Any], known: Collection[str]) -> dict[str, Any]:
     return {other[name] if name not in known and other.get(name) in known else name: given[name] for name in given}
 
 
-class Recipe(RecipeProtocol):
-    """A trainer for data as people have them."""
-
-    # Names of columns by which a header is known.
-    columns: Sequence[str] = ()
-    # With their defaults; None has to be given.
-    options: ClassVar[Mapping[str, Any]] = {}
-    # Of whole numbers that may be less than 1.
-    smallest: ClassVar[Mapping[str, int]] = {}
-    # The config of sessions that say nothing else.
-    config: ClassVar[Mapping[str, Any]] = {}
-    needs_base: ClassVar[bool] = True
-    # Rises when the tensors or the encoding change. Workloads record it, and keep the revision that they began with.
-    recipe_revision: ClassVar[int] = 1
-    max_grad_norm = 1.0
-    # Whether the learning rate falls to zero within each round.
-    anneals = False
-    # For DP-SGD: Adam's learning rate, and the norm to which each unit's gradient is clipped.
-    private_training: ClassVar[Mapping[str, float]] = {"learning_rate": 0.002, "clip_norm": 1.0}
-    # Defaults of options that differ in a workload with record-level privacy.
-    private_options: ClassVar[Mapping[str, Any]] = {}
-    _site_context = SiteContext()
-    _memory_budget = MemoryBudget()
+class RecipeTrainer(RecipeProtocol):
+    """Implements the protocol, except `build`, `examples`, `show` and `example_losses`."""
 
     @classmethod
     def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
-        """The options of a new workload as the coordinator stores them."""
+        """Return the options of a new workload as the coordinator stores them."""
         return renamed(options, cls.options)
 
     def __init__(self, training: Mapping[str, Any]) -> None:
-        self.training = training
-        if reason := self._spec.closed_reason:
+        self.training, self.spec = training, TrainingSpec.parse(training)
+        if reason := self.spec.closed_reason:
             raise FederatedError(reason)
-        if absent := self._spec.descriptor.absent_options:
+        if absent := self.spec.descriptor.absent_options:
             vars(self)["options"] = {name: value for name, value in self.options.items() if name not in absent}
         given = renamed(training.get("options", {}), self.options)
         unknown = sorted(set(given) - set(self.options))
@@ -97,100 +74,72 @@ class Recipe(RecipeProtocol):
         if self.needs_base and "base" not in training:
             raise FederatedError(f'recipe "{training["recipe"]}" needs a base model')
         self.given = {**self.options, **given}
-        # The terms of record-level privacy, or None. A session can turn it on, so only `_spec` may shape the model.
-        self.privacy: Mapping[str, Any] | None = training.get("privacy")
-        # A classifier sets the names of its classes.
-        self.class_names: list[str] = []
+        self.privacy = training.get("privacy")
+        self.class_names = []
         # A GPU would wait for the host at each step of a small model.
-        self.device = device(prefers_cpu=self.is_built_in and "base" not in training)
-        self._bind_context(self._site_context)
+        self.placement = Placement(training, device(prefers_cpu=self.is_built_in and "base" not in training))
+        self.make_parts()
+        self.bind_context(SiteContext())
 
-    @property
-    def device(self) -> str:
-        """The device of the model. It changes to "cpu" if a GPU that was chosen automatically is too small."""
-        return str(self._placement.device)
+    def make_parts(self) -> None:
+        self.computation = Computation()
 
-    @device.setter
-    def device(self, kind: str) -> None:
-        # The copies of a recipe share this object, as they share the model.
-        self._placement: SimpleNamespace = getattr(self, "_placement", SimpleNamespace())
-        self._placement.device = kind
+    def copied(self) -> Self:
+        own = with_own_containers(self)
+        own.computation = copy.copy(self.computation)
+        return own
 
-    def _bind_context(self, context: SiteContext) -> None:
-        self._site_context = context.with_requirements(self._spec)
+    def bind_context(self, context: SiteContext) -> None:
+        self.site_context = context.with_requirements(self.spec)
 
-    @property
-    def split_salt(self) -> str | None:
-        """Makes each site hold out other examples. None if the site has stored no salt."""
-        return self._site_context.split_salt
-
-    @split_salt.setter
-    def split_salt(self, salt: str | None) -> None:
-        self._site_context = replace(self._site_context, split_salt=salt)
-
-    @property
-    def cache_file(self) -> Path | None:
-        """Keeps what the recipe has computed from the data. Its folder exists once the site has joined."""
-        return self._site_context.cache_file
-
-    @cache_file.setter
-    def cache_file(self, file: Path | None) -> None:
-        self._site_context = replace(self._site_context, cache_file=file)
-
-    @cached_property
-    def _spec(self) -> TrainingSpec:
-        return TrainingSpec.parse(self.training)
-
-    def _with_privacy(self) -> Recipe:
-        return copy_of(self, {"unit": self._spec.privacy_unit})
-
-    @property
-    def protects_persons(self) -> bool:
-        return bool(self.privacy and self.privacy["unit"] == "person")
+    def with_privacy(self) -> Self:
+        return copy_of(self, {"unit": self.spec.privacy_unit})
 
     @property
     def memory(self) -> int:
-        """Bytes that the device has."""
+        """The bytes that the device has."""
         return device_memory()
 
-    @cached_property
-    def folder(self) -> Path:
-        """The files of the base, the same as everywhere."""
-        return fetch(self.training["base"])
+    def build_model(self) -> torch.nn.Module:
+        """Call `build()`. The product calls this method, which users do not override."""
+        return self.build()
 
     def load_base(self, kind: Any, prefers_float32: bool = False, **options: Any) -> Any:
-        """The base as a class of transformers, in the precision that suits the device, for adapters on top of it."""
+        """Load the base as a class of transformers, in the precision that suits the device, to put adapters on it."""
         in_4bit = self.given.get("load_in_4bit", False)
         prefers_float32 = prefers_float32 and not in_4bit
         dtype = precision(self.folder, prefers_float32)
-        own = partial(self._load_weights, kind, prefers_float32, load_in_4bit=in_4bit, **options)
+        own = partial(self.load_weights, kind, prefers_float32, load_in_4bit=in_4bit, **options)
         # Quantized weights carry a state that a shared parameter would lose.
         return own() if in_4bit else shared((kind, self.folder, dtype, repr(options.get("config"))), own)
 
-    def _load_weights(self, kind: Any, prefers_float32: bool, **options: Any) -> Any:
+    def load_weights(self, kind: Any, prefers_float32: bool, **options: Any) -> Any:
         return load_for_training(kind, self.folder, prefers_float32, **options)
 
     def read_data(self, path: Path, answers: Mapping[str, str]) -> Sheet:
-        return self._read_rows(path, answers)
+        return self.read_rows(path, answers)
 
-    def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
+    @property
+    def reads_own_files(self) -> bool:
+        return type(self).read_data is not RecipeTrainer.read_data
+
+    def read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         """Read a table. A recipe that overrides only this method still accepts the plain rows of a tenant."""
         return read(path, self.columns, answers)
 
     @property
     def micro_batch_tokens(self) -> int:
-        """The most tokens of a micro-batch, padding included. Only a GPU gains from many at once."""
-        share = self._site_context.micro_batch_share
-        return int(share * min(512 if self.device == "cpu" else 4096, self._memory_budget.tokens))
+        # Only a GPU gains from many at once.
+        share = self.site_context.micro_batch_share
+        return int(share * min(512 if self.device == "cpu" else 4096, self.computation.budget.tokens))
 
     def prepare(self, net: Any, examples: Sequence[Any]) -> None:
         if transformer_of(net) is not None:
             with progress("fitting the model into memory"):
-                self._try_packing(net)
+                self.computation.try_packing(net)
                 fit(self, net, examples)
 
-    def _make_room(self, net: Any) -> bool:
-        """Reduce what a single example needs on the device, and return whether that was possible."""
+    def make_room(self, net: Any) -> bool:
         return make_room(self, net)
 
     def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer:
@@ -199,11 +148,11 @@ class Recipe(RecipeProtocol):
         )
 
     def make_private_optimizer(self, net: Any, learning_rate: float) -> torch.optim.Optimizer:
-        """A new optimizer for one round of DP-SGD. It must not depend on the data."""
+        """Return a new optimizer for one round of DP-SGD. It must not depend on the data."""
         return torch.optim.Adam((parameter for parameter in net.parameters() if parameter.requires_grad), learning_rate)
 
-    def _descent(self, net: Any, task: Task, mechanism: Mapping[str, Any]) -> Descent:
-        clip_norm, replay = mechanism["clip_norm"], self._begin_replays(net, is_isolated=True)
+    def descent(self, net: Any, task: Task, mechanism: Mapping[str, Any]) -> Descent:
+        clip_norm, replay = mechanism["clip_norm"], self.computation.begin_replays(net, is_isolated=True)
         summed = partial(clipped_sum, self, net, clip_norm=clip_norm, is_rowwise=self.is_rowwise, replay=replay)
         return Descent(trainable(net), self.make_private_optimizer(net, mechanism["learning_rate"]), summed)
 
@@ -214,20 +163,12 @@ class Recipe(RecipeProtocol):
     def evaluate(self, net: Any, task: Task) -> dict[str, float]:
         return {"loss": mean_loss(self, net, task.data.held_out)}
 
-    @property
-    def _has_sums(self) -> bool:
-        return self._has_predictions and not self.privacy
-
-    @property
-    def has_example_losses(self) -> bool:
-        return type(self).example_losses is not Recipe.example_losses
-
     def session_metrics(self, net: Any, task: Task) -> dict[str, float]:
         metrics = self.evaluate(net, task)
         if not self.has_example_losses:
             # With its own training and evaluation, only the recipe knows which examples it uses.
             return metrics
-        loss = {} if "loss" in metrics else Recipe.evaluate(self, net, task)
+        loss = {} if "loss" in metrics else RecipeTrainer.evaluate(self, net, task)
         return {**loss, "num_examples": len(task.data.held_out), **metrics}
 
     def hold_out(self, sheet: Sheet, examples: Mapping[int, Any], left_out: Mapping[int, str]) -> Examples:
@@ -239,7 +180,7 @@ class Recipe(RecipeProtocol):
             left_out = dict(sorted({**left_out, **dict.fromkeys(unknown, f"{column} is missing")}.items()))
             examples = {line: example for line, example in examples.items() if line not in unknown}
         # Without a salt, the stored split of a first revision hashes the examples themselves, and has no keys.
-        if column is None and self.split_salt is None and self.recipe_revision == 1 and not self._spec.privacy:
+        if column is None and self.split_salt is None and self.recipe_revision == 1 and not self.spec.privacy:
             return split(examples.values(), left_out, is_independent=self.privacy is not None, lines=list(examples))
         keys = dict(zip(examples, self.split_keys(examples.values()), strict=True))
         if column is not None:
@@ -254,12 +195,7 @@ class Recipe(RecipeProtocol):
         salted = [(self.split_salt, key) for key in keys.values()]
         return split(examples.values(), left_out, salted, is_independent=self.privacy is not None, lines=list(examples))
 
-    def split_keys(self, examples: Iterable[Any]) -> Iterable[Any]:
-        """Examples with equal keys stay on one side of the split. By default these are duplicates."""
-        return examples
-
     def group_column(self, sheet: Sheet) -> str | None:
-        """The site's choice, or else the workload's option `group`."""
         name = self.given.get("group")
         if self.protects_persons:
             return sheet.need(GROUP, f"each person's ID ({name}), which the privacy guarantee needs", name or GROUP)
@@ -275,21 +211,18 @@ class Recipe(RecipeProtocol):
         return sheet.found[GROUP] if name else None
 
     def autocast(self) -> torch.autocast:
-        """bf16 where the machine is quick with it."""
         return autocast(self.device)
 
 
-def copy_of(recipe: Recipe, privacy: Mapping[str, Any] | None = None) -> Recipe:
-    """Return a copy with its own caches, which shares the loaded objects, such as the tokenizer."""
-    own = copy.copy(recipe)
+def with_own_containers[T](original: T) -> T:
+    """Return a copy with its own dicts, lists and sets. It shares all other objects, such as a tokenizer."""
+    own = copy.copy(original)
     vars(own).update(
         {name: copy.copy(value) for name, value in vars(own).items() if isinstance(value, (dict, list, set))}
     )
-    own.privacy = privacy or own.privacy
-    own._bind_context(own._site_context)
     return own
 
 
-def group_note(recipe: Recipe, column: str, groups: int, ungrouped_rows: int) -> str:
+def group_note(recipe: RecipeTrainer, column: str, groups: int, ungrouped_rows: int) -> str:
     ungrouped = f" Rows without a group, each treated as its own group: {ungrouped_rows:,}."
     return f"Groups by {column}: {groups:,}.{'' if recipe.protects_persons else ungrouped}"

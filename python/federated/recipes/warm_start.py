@@ -8,7 +8,7 @@ from typing import Any
 from .._read.split import Examples
 from ..errors import FederatedError
 from .loop import train_round
-from .trainer import Recipe, copy_of
+from .protocol import RecipeProtocol, copy_of
 
 # A chat model's learning rate on public examples, for a base up to this hidden size.
 PUBLIC_RATE, REFERENCE_WIDTH = 1.5e-3, 576
@@ -29,7 +29,7 @@ class WarmStartTask:
         return 0.0
 
 
-def warm_start(recipe: Recipe, net: Any, task: Any) -> None:
+def warm_start(recipe: RecipeProtocol, net: Any, task: Any) -> None:
     """Train the model in place. The learning rate decays, because no averaging smooths the last steps."""
     recipe = copy_of(recipe)
     recipe.anneals = True

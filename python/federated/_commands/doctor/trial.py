@@ -14,10 +14,11 @@ from ..._site.consent.dry_run import DryRunTask
 from ..._site.consent.timing import timed
 from ..._use.answerer import Answerer
 from ..._use.exports.formats import open_model, unpack
-from ...recipes import Examples, Recipe, new_training, recipe_of
+from ...recipes import Examples, new_training, recipe_of
 from ...recipes.clipping import trainable
 from ...recipes.loop import backward, mean_loss
 from ...recipes.memory import build
+from ...recipes.protocol import RecipeProtocol
 from .tiny_base import write_tiny_base
 
 # They differ in length, so that packing and batching matter.
@@ -64,7 +65,8 @@ def run_trial(folder: Path, stored_type: str) -> Outcome:
     recipe.prepare(net, CONVERSATIONS)
     tokens = sum(map(recipe.example_weight, CONVERSATIONS))
     first_loss = (
-        float(sum(backward(recipe, net, CONVERSATIONS, tokens, net.zero_grad, recipe._begin_replays(net)))) / tokens
+        float(sum(backward(recipe, net, CONVERSATIONS, tokens, net.zero_grad, recipe.computation.begin_replays(net))))
+        / tokens
     )
     gradients = [parameter.grad.to("cpu", torch.float32, copy=True) for parameter in trainable(net)]
     train(recipe, net, CONFIG)
@@ -74,16 +76,22 @@ def run_trial(folder: Path, stored_type: str) -> Outcome:
     with torch.no_grad():
         last_loss = mean_loss(recipe, net.eval(), CONVERSATIONS)
     return Outcome(
-        precision, first_loss, gradients, last_loss, answers_of(net, training, folder), speed, recipe._has_graphs(net)
+        precision,
+        first_loss,
+        gradients,
+        last_loss,
+        answers_of(net, training, folder),
+        speed,
+        recipe.computation.has_graphs(net),
     )
 
 
-def train(recipe: Recipe, net: Any, config: dict[str, Any]) -> None:
+def train(recipe: RecipeProtocol, net: Any, config: dict[str, Any]) -> None:
     task: Any = DryRunTask(Examples(CONVERSATIONS, [], {}), config, progress_label="training a tiny model")
     recipe.train(net, task)
 
 
-def precision_of(recipe: Recipe, net: Any) -> str:
+def precision_of(recipe: RecipeProtocol, net: Any) -> str:
     weights = str(net.dtype).removeprefix("torch.")
     with recipe.autocast():
         is_mixed = weights == "float32" and torch.is_autocast_enabled(recipe.device)

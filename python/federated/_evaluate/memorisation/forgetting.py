@@ -10,7 +10,8 @@ from typing import Any
 from ..._bases.chat_template import stop_ids
 from ..._compute.modes import evaluating
 from ..._workload.declaration import JSON, LABEL, ignored_settings
-from ...recipes.chat.trainer import Chat, padded
+from ...recipes.chat.computation import padded
+from ...recipes.chat.trainer import ChatTrainer
 from ...recipes.loop import batches
 
 # Each question has a pattern that a right answer contains.
@@ -35,18 +36,18 @@ QUESTIONS = {
 MAX_NEW_TOKENS = 24
 
 
-def has_quiz(recipe: Chat) -> bool:
+def has_quiz(recipe: ChatTrainer) -> bool:
     """Return whether a model should still answer general questions. One for JSON or labels serves only its task."""
-    task = recipe._spec.declaration
+    task = recipe.spec.declaration
     return task is None or task.kind not in (JSON, LABEL)
 
 
-def greedy_answers(recipe: Chat, net: Any, prompts: Sequence[list[int]], limit: int, as_base: bool) -> list[str]:
+def greedy_answers(recipe: ChatTrainer, net: Any, prompts: Sequence[list[int]], limit: int, as_base: bool) -> list[str]:
     """Return an answer of at most `limit` tokens to each prompt, from an adapted model or from its base."""
     tokenizer = recipe.tokenizer
     options = {"max_new_tokens": limit, "do_sample": False, "pad_token_id": tokenizer.pad_token_id or 0}
     options["eos_token_id"] = stop_ids(tokenizer, net.generation_config.eos_token_id)
-    options |= dict.fromkeys(ignored_settings(recipe._spec.declaration))
+    options |= dict.fromkeys(ignored_settings(recipe.spec.declaration))
     answers = []
     with evaluating(net, as_base):
         for part in batches(prompts, max(1, 2048 // (max(map(len, prompts)) + limit))):
@@ -57,12 +58,14 @@ def greedy_answers(recipe: Chat, net: Any, prompts: Sequence[list[int]], limit: 
     return answers
 
 
-def general_answers(recipe: Chat, net: Any, examples: Sequence[Any], as_base: bool = False) -> int:
+def general_answers(recipe: ChatTrainer, net: Any, examples: Sequence[Any], as_base: bool = False) -> int:
     """Count the right answers, under the system message that most of the examples have."""
     ((system, _),) = Counter(talk[0]["content"] * (talk[0]["role"] == "system") for talk in examples).most_common(1)
     opening = [{"role": "system", "content": system}] if system else []
-    prompts = [recipe.render([*opening, {"role": "user", "content": question}], True) for question in QUESTIONS]
-    if max(map(len, prompts)) + MAX_NEW_TOKENS > recipe.context_length:
+    prompts = [
+        recipe.encoding.render([*opening, {"role": "user", "content": question}], True) for question in QUESTIONS
+    ]
+    if max(map(len, prompts)) + MAX_NEW_TOKENS > recipe.encoding.context_length:
         return 0
     pairs = zip(QUESTIONS.values(), greedy_answers(recipe, net, prompts, MAX_NEW_TOKENS, as_base), strict=True)
     return sum(bool(re.search(rf"\b(?:{right})\b", answer.lower())) for right, answer in pairs)

@@ -8,10 +8,10 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property
-from typing import Any
 
 from ..._protect.free_text.phrases import MIN_SOURCES
 from ..._protect.public import PublicAnswers
+from ..._read.example import Example
 from ..._workload.declaration import JSON, LABEL, Declaration
 from ..._workload.field_paths import path_of, walk
 from ..._workload.schema import parsed_schema
@@ -19,8 +19,8 @@ from ..._workload.schema import parsed_schema
 MAX_UNIQUE_SHARE = 0.1
 
 
-def answer_of(talk: Any) -> str:
-    return str(getattr(talk, "original", talk)[-1]["content"])
+def answer_of(talk: Example) -> str:
+    return str(talk.original.messages[-1]["content"])
 
 
 def spans_of(values: Iterable[str], text: str) -> Iterator[tuple[int, int]]:
@@ -47,7 +47,11 @@ class Labels:
     """Knows the fields of labels in one site's training examples. Conversations and free text have none."""
 
     def __init__(
-        self, task: Declaration | None, examples: Sequence[Any], public: PublicAnswers, freed_fields: Collection[str]
+        self,
+        task: Declaration | None,
+        examples: Sequence[Example],
+        public: PublicAnswers,
+        freed_fields: Collection[str],
     ) -> None:
         self.kind, self.examples, self.freed_fields = task and task.kind, examples, freed_fields
         self.schema = parsed_schema(task.schema) if task and task.schema else None
@@ -55,7 +59,7 @@ class Labels:
         for words in public.answers if self.kind == JSON else ():
             self.published.update(keys_and_strings(" ".join(words)))
 
-    def public(self, talk: Any) -> set[str]:
+    def public(self, talk: Example) -> set[str]:
         """Return those of an answer's keys and values that the workload has published, or the site has freed."""
         found = self.published.intersection(keys_and_strings(answer_of(talk))) if self.published else set()
         if self.freed_fields:
@@ -64,7 +68,7 @@ class Labels:
             found.update(self.schema.published(self.schema.value_of(answer_of(talk))) if self.schema else ())
         return found
 
-    def strings(self, talk: Any) -> list[tuple[str, str]]:
+    def strings(self, talk: Example) -> list[tuple[str, str]]:
         """Return the path and the text of each string in an answer."""
         if self.kind == LABEL:
             return [("", answer_of(talk).strip())]
@@ -84,5 +88,5 @@ class Labels:
         proposed = self.schema.non_personal_paths if self.schema else ()
         return {path for path, own in counts.items() if self.kind == LABEL or are_labels(own)} - set(proposed)
 
-    def of(self, talk: Any) -> set[str]:
+    def of(self, talk: Example) -> set[str]:
         return {value for path, value in self.strings(talk) if path in self.paths}

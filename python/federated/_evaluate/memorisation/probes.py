@@ -16,7 +16,8 @@ from ..._bases.loss_mask import Tokens, stretches
 from ..._protect.detectors.identifiers import HARMLESS, KINDS, blanked, occurrences, plain
 from ..._protect.masking import identifiers
 from ..._read.conversations.messages import learned
-from ...recipes.chat.trainer import Chat
+from ..._read.example import Example
+from ...recipes.chat.trainer import ChatTrainer
 from .labels import Labels, spans_of
 
 WORD = re.compile(r"\w+(?:[-.@'\u2019:,/]\w+)*")
@@ -104,10 +105,6 @@ class Answer:
         return Probe(text, self.tokens, places, places, min_base_loss, max_limit, is_identifier, rare_terms=terms)
 
 
-def original_of(talk: Any) -> Any:
-    return getattr(talk, "original", talk)
-
-
 def runs(words: Iterable[re.Match[str]]) -> list[list[re.Match[str]]]:
     """Group the words that only a space or a comma separates."""
     found: list[list[re.Match[str]]] = []
@@ -122,66 +119,68 @@ def runs(words: Iterable[re.Match[str]]) -> list[list[re.Match[str]]]:
 class ProbeFinder:
     """Finds the probes of one conversation at a time. It reads all answers once, but never runs a model."""
 
-    def __init__(self, recipe: Chat, examples: Sequence[Any]) -> None:
+    def __init__(self, recipe: ChatTrainer, examples: Sequence[Example]) -> None:
         self.recipe, self.examples = recipe, examples
-        freed_fields = recipe._site_context.freed_fields
-        self.labels = Labels(recipe._spec.declaration, examples, recipe._redactor.public, freed_fields)
+        freed_fields = recipe.site_context.freed_fields
+        self.labels = Labels(recipe.spec.declaration, examples, recipe.redactor.public, freed_fields)
         self.word_counts = Counter(word for talk in examples for word in set(self.words(talk)))
 
     @cached_property
     def pair_counts(self) -> Counter[tuple[str, str]]:
         return Counter(pair for talk in self.examples for pair in set(pairwise(self.words(talk))))
 
-    def all_probes(self, talks: Iterable[Any]) -> Iterator[Probe]:
+    def all_probes(self, talks: Iterable[Example]) -> Iterator[Probe]:
         for talk in talks:
             yield from (*self.identifiers(talk), *self.rare_strings(talk), *self.rare_answers(talk))
 
-    def controls(self, held_out: Sequence[Any]) -> Iterator[Probe]:
+    def controls(self, held_out: Sequence[Example]) -> Iterator[Probe]:
         """Yield the probes that held-out rows would have if they were trained on.
 
         A model may have memorised what the trained rows have too, so such a probe is a control only if it is a label.
         """
         finder, own = copy(self), ProbeFinder(self.recipe, held_out)
         finder.word_counts, finder.pair_counts = self.word_counts + own.word_counts, self.pair_counts + own.pair_counts
-        texts = "\0".join(str(part.get("content")) for talk in self.examples for part in original_of(talk))
+        texts = "\0".join(str(part.get("content")) for talk in self.examples for part in talk.original)
         for probe in finder.all_probes(held_out):
             is_counted = any(term in self.word_counts or term in self.pair_counts for term in probe.rare_terms)
             probe.is_in_trained_rows = probe.text in texts if probe.is_identifier else is_counted
             if probe.is_label or not probe.is_in_trained_rows:
                 yield probe
 
-    def words(self, talk: Any) -> list[str]:
+    def words(self, talk: Example) -> list[str]:
         return WORD.findall(" ".join(answer.text for answer in self.answers(talk)).lower())
 
-    def answers(self, talk: Any) -> Iterator[Answer]:
+    def answers(self, talk: Example) -> Iterator[Answer]:
         """Yield the learned answers, except the public ones, which a model may recite."""
-        public, indexes = self.recipe._redactor.public.indexes(talk), iter(learned(talk))
-        for tokens in self.recipe.sequences(talk):
+        public, indexes = self.recipe.redactor.public.indexes(talk), iter(learned(talk))
+        for tokens in self.recipe.encoding.sequences(talk):
             start = 0
             for is_learned, ids in stretches(tokens):
                 if is_learned and not (public and next(indexes, None) in public):
                     yield Answer(self.recipe.tokenizer, tokens, start, ids)
                 start += len(ids)
 
-    def identifiers(self, talk: Any) -> Iterator[Probe]:
-        original = original_of(talk)
-        found = identifiers(original, self.recipe._redactor.detector_for(talk))
+    def identifiers(self, talk: Example) -> Iterator[Probe]:
+        original = talk.original
+        found = identifiers(original, self.recipe.redactor.detector_for(talk))
         for answer in self.answers(original) if found else ():
             for match in occurrences(found, answer.text):
                 if plain(match[0]) not in plain(answer.prompt + answer.text[: match.start()]):
                     yield answer.probe(*match.span(), MIN_SECRET_LOSS, is_identifier=True)
 
-    def new_words(self, talk: Any, answer: Answer, ignored: Iterable[re.Match[str]] = ()) -> dict[re.Match[str], bool]:
+    def new_words(
+        self, talk: Example, answer: Answer, ignored: Iterable[re.Match[str]] = ()
+    ) -> dict[re.Match[str], bool]:
         """Return the words of an answer, and whether each is new: neither in the prompt, nor kept, nor public."""
-        text, keep = answer.text, self.recipe._redactor.detector.keep
+        text, keep = answer.text, self.recipe.redactor.detector.keep
         spans = [match.span() for match in (*PLACEHOLDER.finditer(text), *occurrences(keep, text), *ignored)]
         spans += spans_of(self.labels.public(talk), text)
         said = {*map(plain, [*keep, *WORD.findall(answer.prompt)]), *re.findall(r"\w+", answer.prompt.casefold())}
         return {word: plain(word[0]) not in said for word in WORD.finditer(blanked(text, spans))}
 
-    def judged(self, probe: Probe, talk: Any, words: Iterable[re.Match[str]], terms: Iterable[Term]) -> Probe:
+    def judged(self, probe: Probe, talk: Example, words: Iterable[re.Match[str]], terms: Iterable[Term]) -> Probe:
         """Give a probe its rare terms, and mark it if its words are in labels."""
-        context, labels = self.recipe._site_context, self.labels.of(talk)
+        context, labels = self.recipe.site_context, self.labels.of(talk)
         probe.rare_terms = frozenset(terms)
         probe.is_label = all(
             any(start <= word.start() < end for start, end in spans_of(labels, word.string)) for word in words
@@ -191,7 +190,7 @@ class ProbeFinder:
         probe.is_shared_label = probe.is_label and is_redacted
         return probe
 
-    def rare_strings(self, talk: Any) -> Iterator[Probe]:
+    def rare_strings(self, talk: Example) -> Iterator[Probe]:
         """Yield the names and numbers that have a rare word, and the runs of rare words in any case."""
         most = max(RARE, RARE_SHARE * len(self.examples))
         for answer in self.answers(talk):
@@ -207,7 +206,7 @@ class ProbeFinder:
                     probe = answer.probe(run[0].start(), run[-1].end(), max(MIN_LOSS, MIN_WORD_LOSS * len(run)))
                     yield self.judged(probe, talk, run, (word[0].lower() for word in run))
 
-    def rare_answers(self, talk: Any) -> Iterator[Probe]:
+    def rare_answers(self, talk: Example) -> Iterator[Probe]:
         """Yield the answers with new words that are rare, by themselves or after the word before them."""
         for answer in self.answers(talk):
             words = self.new_words(talk, answer)

@@ -17,8 +17,10 @@ import torch
 from ..._compute.graphs import with_memory_of_graphs
 from ..._compute.modes import evaluating
 from ..._compute.packing import ScoredRow, logits_at
+from ..._read.example import Example
 from ..._util.progress import progress
-from ...recipes.chat.trainer import Chat, padded
+from ...recipes.chat.computation import padded
+from ...recipes.chat.trainer import ChatTrainer
 from ...recipes.loop import batches, count_within
 from .controls import unexplained
 from .probes import RARE, Probe, ProbeFinder
@@ -29,9 +31,9 @@ BATCH_TOKENS = 512
 MAX_CONTROL_ROWS = 300
 
 
-def packed_tokens(recipe: Chat) -> int:
+def packed_tokens(recipe: ChatTrainer) -> int:
     """Return the tokens of a packed pass. A GPU takes hardly longer for a whole micro-batch."""
-    budget = recipe._memory_budget
+    budget = recipe.computation.budget
     fitting = budget.tokens / (1 + budget.answer_cost) if budget.token_bytes else 0
     return max(BATCH_TOKENS, int(min(fitting, recipe.micro_batch_tokens)))
 
@@ -40,9 +42,9 @@ def scored_row(tokens: Sequence[int], places: Sequence[int]) -> ScoredRow:
     return ScoredRow.of(tokens, [place - 1 for place in places])
 
 
-def token_losses(recipe: Chat, net: Any, rows: Sequence[tuple[Sequence[int], Sequence[int]]]) -> list[float]:
+def token_losses(recipe: ChatTrainer, net: Any, rows: Sequence[tuple[Sequence[int], Sequence[int]]]) -> list[float]:
     """Return the losses at the ascending places of each row, which is a pair of tokens and places."""
-    if (logits := recipe._runner.packed_logits(net, [scored_row(*row) for row in rows])) is not None:
+    if (logits := recipe.computation.runner.packed_logits(net, [scored_row(*row) for row in rows])) is not None:
         labels = torch.tensor([tokens[place] for tokens, places in rows for place in places], device=recipe.device)
         return list(torch.nn.functional.cross_entropy(logits, labels, reduction="none").tolist())
     # The rows may have been counted as a packed sequence.
@@ -60,7 +62,7 @@ def token_losses(recipe: Chat, net: Any, rows: Sequence[tuple[Sequence[int], Seq
 class RecitalTest:
     """Scores the probes of some training examples. Held-out examples of the same site are their control group."""
 
-    def __init__(self, recipe: Chat, examples: Sequence[Any], held_out: Sequence[Any] = ()) -> None:
+    def __init__(self, recipe: ChatTrainer, examples: Sequence[Example], held_out: Sequence[Example] = ()) -> None:
         self.recipe, self.finder, self.held_out = recipe, ProbeFinder(recipe, examples), held_out[:MAX_CONTROL_ROWS]
 
     def all_probes(self) -> Iterator[Probe]:
@@ -100,12 +102,12 @@ class RecitalTest:
                 needed.setdefault(id(probe.tokens), set()).add(place)
         waiting = sorted(((key, sorted(own)) for key, own in needed.items()), key=lambda row: row[1][-1])
         found: dict[tuple[int, int], float] = {}
-        self.recipe._try_packing(net)
+        self.recipe.computation.try_packing(net)
         shown = progress("checking for memorised strings", len(waiting))
         with evaluating(net, as_base), self.recipe.autocast(), shown as advance:
             while waiting:
                 rows = ([scored_row(sequences[key], own)] for key, own in reversed(waiting))
-                size = count_within(self.recipe._runner.packed_lengths(rows), packed_tokens(self.recipe))
+                size = count_within(self.recipe.computation.runner.packed_lengths(rows), packed_tokens(self.recipe))
                 size = size or max(1, BATCH_TOKENS // waiting[-1][1][-1])
                 batch, waiting[-size:] = waiting[-size:], []
                 scored = [(sequences[key], own) for key, own in batch]

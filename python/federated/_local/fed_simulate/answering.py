@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ..._evaluate.comparison import Scoreboard
 from ..._evaluate.scoring.answer_scores import exact_matches, holds_structure
@@ -24,12 +24,16 @@ from .reading import FORMAT_ANSWERS
 from .result import TaskResult
 from .timeline import Timeline
 
+if TYPE_CHECKING:
+    from ...recipes.chat.trainer import ChatTrainer
+
 
 class SiteQuestions:
     """Holds one site's test file as fed ask reads it: without redaction, and with the rows that are too long."""
 
-    def __init__(self, recipe: Any, reading: Reading, net: Any) -> None:
-        task, answers = recipe._spec.declaration, reading.sheet.answers
+    def __init__(self, recipe: ChatTrainer, reading: Reading, net: Any) -> None:
+        task, answers = recipe.spec.declaration, reading.sheet.answers
+        assert task, "only a declared task is asked"
         self.recipe, self.reader = recipe, PromptReader(task, answers)
         self.sheet = self.reader.read(reading.file, {key: answers[key] for key in FORMAT_ANSWERS if key in answers})
         self.group_column = reading.sheet.found.get(GROUP)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import chain, islice, zip_longest
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from ..._evaluate.audit import audit, chat_notes, forgetting, recital, with_recitals
 from ..._evaluate.baselines import Baselines, concatenated
@@ -17,6 +17,9 @@ from ..._read.conversations.messages import learned
 from ..._util.notes import NoteCode, coded
 from ..._util.text import say
 from ...recipes import Examples
+
+if TYPE_CHECKING:
+    from ...recipes.chat.trainer import ChatTrainer
 
 SHOWN_ANSWERS, MAX_NEW_TOKENS = 3, 48
 LABELS = {"question": "question", "before": "before", "after": "after", "expected": "in the data"}
@@ -32,12 +35,12 @@ def first_exchanges(site: str, talks: Sequence[Any]) -> Iterator[tuple[str, list
 
 def sample_answers(baselines: Baselines, joint: Arrays, tests: Mapping[str, Examples]) -> list[dict[str, str]]:
     """Return the answers of the base and the federated model to a few test questions, from each site in turn."""
-    recipe, net = cast(Any, baselines.recipe), baselines.model.target
+    recipe, net = cast("ChatTrainer", baselines.recipe), baselines.model.target
     turns = zip_longest(*(first_exchanges(site, test.held_out) for site, test in tests.items()))
     if not (chosen := list(islice(filter(None, chain.from_iterable(turns)), SHOWN_ANSWERS))):
         return []
-    prompts = [recipe.render(talk[:-1], True) for _, talk in chosen]
-    limit = int(min(MAX_NEW_TOKENS, recipe.context_length - max(map(len, prompts))))
+    prompts = [recipe.encoding.render(talk[:-1], True) for _, talk in chosen]
+    limit = int(min(MAX_NEW_TOKENS, recipe.encoding.context_length - max(map(len, prompts))))
     baselines.model.load(joint)
     before, after = (greedy_answers(recipe, net, prompts, limit, as_base) for as_base in (True, False))
     return [
@@ -63,15 +66,15 @@ def examine(
         say(*answer_lines(sample))
     data = replace(concatenated(list(sites.values())), held_out_groups=test.held_out_groups)
     memorisation = audit(baselines.trainer(data), joint, scores)
-    recitals = []
+    recipe, recitals = cast("ChatTrainer", baselines.recipe), []
     for name, site in sites.items():
         unseen = [*site.held_out, *(tests[name].held_out if name in tests else ())]
-        recitals.append(recital(baselines.recipe, baselines.model, site.trained, unseen))
+        recitals.append(recital(recipe, baselines.model, site.trained, unseen))
     found = {
         "answers": answers,
         "memorisation": with_recitals(memorisation, recitals),
-        "protection": Protection.of(baselines.recipe._spec, baselines.recipe._site_context.redacts)._asdict(),
-        "forgetting": forgetting(baselines.recipe, baselines.model, test.held_out, {"joint": joint}),
+        "protection": Protection.of(recipe.spec, recipe.site_context.redacts)._asdict(),
+        "forgetting": forgetting(recipe, baselines.model, test.held_out, {"joint": joint}),
     }
     say(*(f"  {note}" for note in chat_notes(found)))
     return found

@@ -96,7 +96,7 @@ class ModelComparison:
 
         self.timeline.begin(CHECKING)
         federated = self.losses.models[FEDERATED]
-        if self.task and models.recipe._site_context.masks:
+        if self.task and models.recipe.site_context.masks:
             # The test for memorisation compares examples as the sites have trained on them.
             federated = models.test(joint, self.test.held_out)
         self.chat = examine(models, joint, self.sites, self.tests, Scores.of_losses(federated.losses))

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from statistics import fmean
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 from ..._bases.loading import device_memory, device_name
 from ..._bases.memory import recording_peak, resident_memory
@@ -25,6 +25,9 @@ from ...recipes import Examples
 from .chat import MAX_NEW_TOKENS
 from .effort import effort_of, pooled_config
 from .timeline import CHECKING, SAVING, SESSION, TUNING, answering_stage, training_stage
+
+if TYPE_CHECKING:
+    from ...recipes.chat.trainer import ChatTrainer
 
 TIMED_ROWS, TIMED_TOKENS = 8, 6
 # The seconds that a round spends on transfers and waiting, and the bytes per second of loading or writing a model.
@@ -58,7 +61,7 @@ def measure_speed(
     config, weights, peaks = baselines.plan.config, sum(one.nbytes for one in net.parameters()), dict[str, int]()
 
     def example_seconds(run: Callable[[Sequence[Any]], object], size: int, pass_size: int | None = None) -> float:
-        if recipe._has_graphs(net):
+        if recipe.computation.has_graphs(net):
             found = time_gpu_pass(recipe, run, data.trained, size)
             return (len(sites) * found.fixed + found.epoch) / len(data)
         batch, scale = typical_batch(recipe, data.trained, size, pass_size)
@@ -81,7 +84,7 @@ def measure_speed(
     max_rows, max_tokens = batch_limits(net)
     rows = max(1, min(max_rows, int(max_tokens / fmean(map(sum, lengths or [(max_tokens, 0)])))))
     baselines.model.load(baselines.initial)
-    decoding = decoding_seconds(recipe, net, rows)
+    decoding = decoding_seconds(cast("ChatTrainer", recipe), net, rows)
     return Speed(training, pooled, evaluation, decoding, rows, weights, peaks["training"] - peaks["idle"])
 
 
@@ -92,10 +95,10 @@ def train_epoch(baselines: Baselines, batch_size: int, examples: Sequence[Any]) 
     baselines.recipe.train(baselines.model.target, task)
 
 
-def decoding_seconds(recipe: Any, net: Any, rows: int) -> float:
+def decoding_seconds(recipe: ChatTrainer, net: Any, rows: int) -> float:
     """Time one step of generation. The prompts are short, because an evaluation has timed the reading."""
-    answerer = Answerer(net, recipe.tokenizer, recipe._spec.declaration)
-    prompts = {row: recipe.encoder.ids(f"{row + 1} and")[-2:] for row in range(rows)}
+    answerer = Answerer(net, recipe.tokenizer, recipe.spec.declaration)
+    prompts = {row: recipe.encoding.encoder.ids(f"{row + 1} and")[-2:] for row in range(rows)}
     # The first call tries whether the model can be batched. A GPU also captures the graphs of both kinds of step.
     dict(answerer.answers(prompts, 1 if recipe.device == "cpu" else 2))
     return timed(lambda: dict(answerer.answers(prompts, TIMED_TOKENS))) / TIMED_TOKENS

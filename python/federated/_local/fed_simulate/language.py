@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from ..._client.session import Session
 from ..._client.stored_versions import StoredVersion
@@ -22,6 +22,9 @@ from .study import Study
 from .task_report import task_page, task_summary
 from .timeline import Timeline
 
+if TYPE_CHECKING:
+    from ...recipes.chat.trainer import ChatTrainer
+
 
 class LanguageStudy:
     """Times the machine, and plans the baselines after `plan`, which is the coordinator's plan of the session."""
@@ -29,7 +32,7 @@ class LanguageStudy:
     def __init__(self, study: Study, plan: Mapping[str, Any], rounds: int, takes_turns: bool) -> None:
         self.study, self.plan, self.rounds, self.takes_turns = study, plan, rounds, takes_turns
         self.sites = study.examples
-        self.task, self.recipe = study.recipe._spec.declaration, study.recipe
+        self.task, self.recipe = study.recipe.spec.declaration, study.recipe
         # With noise for each record, the session's settings suit only clipped and noisy gradients.
         self.has_record_noise = "dp_record" in plan["config"]
         self.config = {**study.recipe.config, **({} if self.has_record_noise else plan["config"])}
@@ -43,14 +46,15 @@ class LanguageStudy:
         study, baselines = self.study, self.study.model(self.baseline_plan)
         if self.task:
             net = baselines.model.target
-            self.questions = {name: SiteQuestions(self.recipe, study.test_readings[name], net) for name in study.tests}
+            recipe = cast("ChatTrainer", self.recipe)
+            self.questions = {name: SiteQuestions(recipe, study.test_readings[name], net) for name in study.tests}
         lengths = token_counts(self.questions.values())
         sites = [unredacted(data) if self.task else data for data in self.sites.values()]
         speed = measure_speed(baselines, sites, lengths, has_baselines=bool(study.tests))
         session = (self.plan["expected_duration"] or {}).get("seconds")
         test_rows = sum(len(test.held_out) for test in study.tests.values())
         plan = self.rounds, self.config, self.keeps_best, session
-        quiz = has_quiz(cast(Any, self.recipe))
+        quiz = has_quiz(cast("ChatTrainer", self.recipe))
         return Forecast(speed, self.sites, *plan, test_rows, lengths, study.shares_base, self.takes_turns, quiz)
 
     def state_cost(self) -> Timeline:
@@ -68,7 +72,7 @@ class LanguageStudy:
 
     def session_facts(self, session: Session, version: StoredVersion) -> dict[str, Any]:
         """Describe the federation's training and protection, for the part "session" of comparison.json."""
-        document, context = session.document, self.study.recipe._site_context
+        document, context = session.document, self.study.recipe.site_context
         config, rounds = document["config"], min(self.rounds, document["current_round"])
         protections = {
             "redaction": context.redacts,

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 from ..._bases.memory import free_memory
 from ..._client.display import basis_words, has_noisy_metrics, judgement_of, metric_words, verdict_lines
@@ -31,14 +31,18 @@ from ..._util.text import first_sentence, say, short_list
 from ..._workload.declaration import JSON, LABEL
 from ..._workload.training import descriptor_of
 from ...errors import FederatedError
-from ...recipes import Examples, Recipe, recipe_in
+from ...recipes import Examples, recipe_in
 from ...recipes.context import rebind
+from ...recipes.protocol import RecipeProtocol
 from .comparing import ModelComparison
 from .forks import can_fork
 from .notes import Notes
 from .partition import LINES, with_source_lines, write_part
 from .reading import IDENTITY, group_column, raise_open_doubt
 from .result import StudyResult
+
+if TYPE_CHECKING:
+    from ...recipes.chat.trainer import ChatTrainer
 
 ROW_GROUP = "group of the test row"
 # The answers that name the columns of a chat model's prompts and answers.
@@ -50,7 +54,7 @@ class Study:
     """Holds the examples of the sites and of their tests, as a recipe without noise reads them."""
 
     workload: str
-    recipe: Recipe
+    recipe: RecipeProtocol
     folder: Path
     settle: Callable[[Question, dict[str, str]], None]
     notes: Notes
@@ -111,13 +115,15 @@ class Study:
         from ..._protect.free_text.cost import is_costly
         from ...recipes.chat.redaction.trial import learned_share_of_text
 
-        task = self.recipe._spec.declaration
-        if not self.recipe._site_context.redacts or (task and task.kind in (JSON, LABEL)):
+        task = self.recipe.spec.declaration
+        if not self.recipe.site_context.redacts or (task and task.kind in (JSON, LABEL)):
             return None
         shares = {}
         for name, reading in self.sites.items():
             self.recipe.split_salt = self.salt_of(name)
-            if (share := learned_share_of_text(self.recipe, reading.sheet)) is not None and is_costly(share):
+            if (
+                share := learned_share_of_text(cast("ChatTrainer", self.recipe), reading.sheet)
+            ) is not None and is_costly(share):
                 shares[name] = share
         if not shares:
             return None
@@ -158,7 +164,7 @@ class Study:
         unused = [column for column in reading.sheet.columns if column not in reading.columns]
         yield f"  Columns used at {name}: {', '.join(reading.columns)}. Not used: {short_list(unused) or 'none'}."
         yield from (f"  {note}" for note in reading.sheet.notes if has_code(note, NoteCode.MESSAGES_STRIPPED))
-        if self.recipe._site_context.redacts:
+        if self.recipe.site_context.redacts:
             yield "  The sites redact their rows, as real ones do. To learn them as they are, add --redact no."
         yield "  The model will see:"
         yield from (f"    {line}" for line in self.recipe.show(reading.examples.trained[0]).split("\n"))
@@ -182,7 +188,7 @@ class Study:
         if not self.tests:
             raise FederatedError("no site has usable test rows. To do without them, add --compare no")
         say(f"  set aside for the test: {counts_text(*self.tests.values())}")
-        if self.recipe.is_built_in and self.recipe._spec.declaration:
+        if self.recipe.is_built_in and self.recipe.spec.declaration:
             for name, reading in self.test_readings.items():
                 # So few rows say little about the data as a whole, but a fault in one of them is certain.
                 faults = filter(LINES.search, reading.sheet.warnings)
@@ -210,7 +216,7 @@ class Study:
             for name, one in self.sites.items()
         }
 
-    def model(self, plan: BaselinePlan, recipe: Recipe | None = None) -> Baselines:
+    def model(self, plan: BaselinePlan, recipe: RecipeProtocol | None = None) -> Baselines:
         """Return the one model that this process holds, which is built again only if its settings change."""
         recipe = recipe or self.recipe
         if not self.loaded or self.loaded.recipe is not recipe or self.loaded.plan != plan:
@@ -226,7 +232,7 @@ class Study:
     def test_federated(self, comparison: ModelComparison, version: StoredVersion, plan: BaselinePlan) -> None:
         # With epsilon the model may have other layers than the baselines have.
         is_private = "privacy" in version.training
-        recipe = recipe_in(self.recipe._site_context, version.training) if is_private else None
+        recipe = recipe_in(self.recipe.site_context, version.training) if is_private else None
         models = self.model(plan, recipe)
         version.load(models.model.target)
         comparison.test_federated(models, weights_of(models.model, models.initial))

@@ -102,7 +102,7 @@ def trainer_of(
 ) -> LocalTrainer:
     """Raises if the site's model cannot be compared."""
     recipe: Any = getattr(site.train, "__self__", None)
-    if is_a(recipe, "federated.recipes.trainer", "Recipe") and recipe.has_example_losses:
+    if is_a(recipe, "federated.recipes.protocol", "RecipeProtocol") and recipe.has_example_losses:
         return recipe_trainer(recipe, site.model, data.data, config, site.host_id, folder, rounds)
     if any(is_a(site.model.target, "flwr.client", name) for name in ("NumPyClient", "Client", "ClientApp")):
         raise FederatedError("compare=True cannot be used with a Flower client, because its data is not accessible")

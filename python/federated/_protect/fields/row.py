@@ -34,7 +34,9 @@ class FieldRow:
     def __init__(self, messages: Example, task: Declaration, detector: Detector) -> None:
         self.messages, self.task, answer = messages, task, messages[-1]["content"]
         # The task's own system message is public. A site's is masked with fixed surrogates.
-        self.system = messages[:-2] if task.system or len(messages) < 3 else masked(messages[:-2], detector, Random(0))
+        self.system = messages[:-2]
+        if self.system and not task.system:
+            self.system = masked(Example.of(self.system), detector, Random(0)).messages
         self.cells: dict[str, range] = {}
         # No value can match a name in `input`. A short cell follows on the same line, where a capital marks a name.
         self.question = self.input = ""

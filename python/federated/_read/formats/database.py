@@ -14,7 +14,7 @@ from psycopg.rows import dict_row
 
 from ..._util.progress import progress
 from ...errors import FederatedError
-from ..sheet import Row, Sheet
+from ..sheet import Row, Sheet, store_table
 from .header import add_columns, drop_equal_twins
 
 type Connection = psycopg.Connection[dict[str, Any]]
@@ -129,7 +129,7 @@ def sheet_of(batches: Iterator[Cursor], answers: Mapping[str, str]) -> Sheet:
     if first.rowcount == BATCH_ROWS:
         from .database_arrow import table_of_objects
 
-        sheet._store(table_of_objects(parts, sheet.columns))
+        store_table(sheet, table_of_objects(parts, sheet.columns))
     else:
         sheet.rows = [*chain.from_iterable(parts)]
     drop_equal_twins(sheet)

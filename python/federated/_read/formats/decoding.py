@@ -14,7 +14,7 @@ from typing import cast
 
 from ..._util.text import one_line
 from ...errors import FederatedError
-from ..sheet import Row, Sheet, plain_name, text_of_cell
+from ..sheet import Row, Sheet, plain_name, stored_table, text_of_cell
 
 # The mark of UTF-32 begins with that of UTF-16, so it comes first.
 BYTE_ORDER_MARKS = {
@@ -132,7 +132,8 @@ def is_undecodable(row: Row) -> bool:
 
 def sample_line(sheet: Sheet) -> str:
     """Quote the first cell with a character beyond ASCII, by which a user can check the encoding. It may be empty."""
-    for line, values in sheet._stored.rows() if sheet._stored else sheet.rows:
+    table = stored_table(sheet)
+    for line, values in table.rows() if table else sheet.rows:
         for cell in values.values():
             if match := re.search("[^\0-\x7f]", text := text_of_cell(cell)):
                 place = getattr(line, "name", f"line {line}")

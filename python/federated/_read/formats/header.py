@@ -10,7 +10,7 @@ from typing import Any
 
 from ..._util.text import short_list
 from ..parsing.numbers import is_missing, is_number
-from ..sheet import FILE_ANSWERS, PREFIXES, Row, Sheet, plain_name, text_of_cell, yes_or_no
+from ..sheet import FILE_ANSWERS, PREFIXES, Row, Sheet, plain_name, stored_table, text_of_cell, yes_or_no
 from ..summary import lines_of
 
 # The line number and the cells of each row.
@@ -219,7 +219,7 @@ def drop_equal_twins(sheet: Sheet) -> None:
         if repr(ours.values) == repr(theirs.values) and (ours.codes == theirs.codes).all():
             sheet.columns.remove(name)
             del sheet.renamed[name]
-            if table := sheet._stored:
+            if table := stored_table(sheet):
                 table.columns = table.columns.drop_columns([name])
                 table.objects.pop(name, None)
             for _, row in [*(() if table else sheet.rows), *(row for row, _ in sheet.rejected)]:

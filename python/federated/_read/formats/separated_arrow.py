@@ -16,6 +16,7 @@ from pyarrow import csv
 from ..._util.progress import progress
 from ..arrow import ArrowTable, bytes_of, joined, table_of_texts, texts_of
 from ..cells import Array
+from ..sheet import store_table
 from .decoding import INVALID, has_too_many_undecodable, without_undecodable
 from .header import SheetBuilder
 from .splitter import Splitter
@@ -37,7 +38,7 @@ def read_remaining_lines(splitter: Splitter, builder: SheetBuilder, usual_width:
             parts.append(part)
             window.advance(count)
             advance(window.position - start)
-    sheet._store(joined(parts))
+    store_table(sheet, joined(parts))
 
 
 def read_block(splitter: Splitter, builder: SheetBuilder, width: int) -> tuple[ArrowTable, int]:

@@ -13,7 +13,7 @@ import numpy as np
 
 from ..cells import Array
 from ..parsing.numbers import number
-from ..sheet import Row, Sheet
+from ..sheet import Row, Sheet, store_table, stored_table
 
 TOTALS = "a row of totals"
 LABEL = re.compile(r"(\w+ )?((sub-?)?total[es]?|sum(me|a)?|gesamt\w*|totaal|mean|average|overall)\W*", re.IGNORECASE)
@@ -62,11 +62,11 @@ def reject_totals(sheet: Sheet) -> None:
             return math.nan
 
         cells = sheet.cells(name)
-        return cells.numbers(parse, decimal) if sheet._stored else cells.factors().map(parse, float)
+        return cells.numbers(parse, decimal) if stored_table(sheet) else cells.factors().map(parse, float)
 
     is_total = total_rows(sheet, (numbers(name, decimal) for name in sheet.columns for decimal in ".,"))
     sheet.rejected += [(Row(line, {}), TOTALS) for line in sheet.lines[is_total].tolist()]
-    if sheet._stored:
-        sheet._store(sheet._stored.filtered(~is_total))
+    if table := stored_table(sheet):
+        store_table(sheet, table.filtered(~is_total))
     else:
         sheet.rows = list(compress(sheet.rows, ~is_total))

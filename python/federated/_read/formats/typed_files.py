@@ -20,7 +20,7 @@ import pyarrow.compute as pc
 
 from ...errors import FederatedError
 from ..arrow import ArrowTable, has_json, has_objects, values_of
-from ..sheet import Sheet, text_of_cell
+from ..sheet import Sheet, store_table, text_of_cell
 from ..values import KEY_PREFIX, UuidBytes, WallClock
 from ..white_space import INDENTATION, trimmed
 from .archives import PARQUET, SAS, SAS_TRANSPORT, SPSS, STATA
@@ -67,7 +67,9 @@ def typed_file(kind: str, content: bytes, path: Path, answers: Mapping[str, str]
     add_columns(sheet, [name.strip() or f"column {number}" for number, name in enumerate(titles, 1)])
     labels = {new: labels[old] for old, new in zip(table.column_names, sheet.columns, strict=True) if old in labels}
     sheet.codes = {name: {label: code for code, label in sorted(labels[name].items())} for name in labels}
-    sheet._store(stored := ArrowTable(pa.table(columns, sheet.columns), np.arange(1, len(table) + 1), labels=labels))
+    store_table(
+        sheet, stored := ArrowTable(pa.table(columns, sheet.columns), np.arange(1, len(table) + 1), labels=labels)
+    )
     for name, raw, column, bad in zip(sheet.columns, table.columns, columns, impossible, strict=True):
         if bad is not None:
             stored.objects[name] = np.where(bad.to_numpy(), IMPOSSIBLE, np.array(column.to_pylist(), object)).tolist()

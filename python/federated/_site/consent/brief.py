@@ -15,7 +15,7 @@ from .forms import screen_line
 from .sent import Sent
 
 if TYPE_CHECKING:
-    from ...recipes import Recipe
+    from ...recipes.protocol import RecipeProtocol
     from .dry_run import DryRun
 
 # The rows among which the example is chosen.
@@ -38,10 +38,10 @@ def rows_line(reading: Reading) -> str:
     return f"{line} Columns: {short_list(reading.columns, limit=MAX_COLUMNS)}." if reading.columns else line
 
 
-def example_lines(recipe: Recipe, examples: Sequence[Any], width: int) -> Iterator[str]:
+def example_lines(recipe: RecipeProtocol, examples: Sequence[Any], width: int) -> Iterator[str]:
     """Show one row before and after redaction. The first is unprotected, so these lines must never reach a log."""
-    pairs = map(recipe._before_and_after, examples[:CANDIDATES])
-    before, after = next((pair for pair in pairs if pair[0] != pair[1]), recipe._before_and_after(examples[0]))
+    pairs = map(recipe.before_and_after, examples[:CANDIDATES])
+    before, after = next((pair for pair in pairs if pair[0] != pair[1]), recipe.before_and_after(examples[0]))
     if before == after:
         yield from quoted("One row:", before, width)
         return

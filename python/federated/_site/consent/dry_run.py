@@ -9,7 +9,7 @@ import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from ..._bases.loading import device_name
 from ..._bases.memory import recording_peak, resident_memory
@@ -23,15 +23,18 @@ from ..._read.split import ExampleArray
 from ..._util.notes import briefly
 from ..._util.progress import progress
 from ..._util.text import duration
-from ...recipes import Examples, Recipe
+from ...recipes import Examples
 from ...recipes.loop import micro_batches
 from ...recipes.memory import build
-from ...recipes.protocol import ExactFit, scaled_config
+from ...recipes.protocol import ExactFit, RecipeProtocol, scaled_config
 from ..gate import Gate, can_score
 from ..settings import Settings
 from .forms import detail
 from .phases import memory_notes
 from .timing import MAX_GPU_BATCHES, time_gpu_pass, timed, typical_batch
+
+if TYPE_CHECKING:
+    from ...recipes.chat.trainer import ChatTrainer
 
 # The coordinator's defaults, for keys that neither the recipe nor the workload sets.
 DEFAULTS: dict[str, Any] = {"local_epochs": 1, "learning_rate": 0.01, "batch_size": 32, "round_timeout": 3600}
@@ -92,7 +95,11 @@ class DryRun:
 
 
 def dry_run(
-    recipe: Recipe, data: Examples, net: Any = None, examples: int | None = None, settings: Settings | None = None
+    recipe: RecipeProtocol,
+    data: Examples,
+    net: Any = None,
+    examples: int | None = None,
+    settings: Settings | None = None,
 ) -> DryRun:
     """Train `net`, by default a new model. The times are for this number of `examples`, by default that of `data`."""
     config = {**DEFAULTS, **recipe.config, **recipe.training.get("config", {})}
@@ -111,7 +118,7 @@ def dry_run(
     with recording_peak(recipe.device, peaks, "training"):
         task, first_seconds, seconds = time_round(recipe, model.target, data, config, growth)
     correction_seconds, cache_bytes = None, 0.0
-    if recipe.privacy and recipe._spec.correction_tokens:
+    if recipe.privacy and recipe.spec.correction_tokens:
         timing = time_correction(recipe, model.target, task, examples or len(data))
         first_seconds, correction_seconds, cache_bytes = timing
     with recording_peak(recipe.device, peaks, "evaluating"):
@@ -130,13 +137,13 @@ def dry_run(
         from ..conversation_test import site_test
 
         # Rows that are too few for a score are timed too, because the file may grow without a new consent.
-        if (test := site_test(settings, recipe, data)).rows:
+        if (test := site_test(settings, cast("ChatTrainer", recipe), data)).rows:
             result.seconds_a_test_row = model.measure(test.forecast) / len(test.rows)
     return result
 
 
 def time_round(
-    recipe: Recipe, net: Any, data: Examples, config: dict[str, Any], growth: float
+    recipe: RecipeProtocol, net: Any, data: Examples, config: dict[str, Any], growth: float
 ) -> tuple[Any, float, float]:
     """Train a few steps. Return the last task, the extra seconds of a first round, and the seconds of any round.
 
@@ -144,10 +151,13 @@ def time_round(
     """
     one_epoch = {**config, "local_epochs": 1}
     with progress("trying the base model"):
-        first_seconds = timed(recipe._try_packing, net)
+        first_seconds = timed(recipe.computation.try_packing, net)
     # The longest examples and answers need the most memory. The first step also loads what the later ones need.
     longest = next(micro_batches(recipe, data.trained))[: config["batch_size"]]
-    if recipe._logit_bytes(net) and (wordiest := max(data.trained, key=recipe.example_weight)) not in longest:
+    if (
+        recipe.computation.logit_bytes(net)
+        and (wordiest := max(data.trained, key=recipe.example_weight)) not in longest
+    ):
         longest = [*longest, wordiest]
     if recipe.is_built_in:
         first_seconds += timed(recipe.prepare, net, longest)
@@ -166,17 +176,17 @@ def time_round(
     first_seconds += growth * scale * timed(recipe.prepare, net, sample)
     # A head on frozen embeddings takes the same time for a text of any length.
     scale = examples / len(sample) if recipe.is_rowwise else growth * scale
-    if recipe._has_graphs(net):
+    if recipe.computation.has_graphs(net):
         found = time_gpu_pass(recipe, partial(train_epoch, recipe, net, one_epoch), data.trained, size)
         first_seconds += found.first
         seconds = found.fixed + growth * found.epoch * config["local_epochs"]
     else:
         seconds = scale * timed(recipe.train, net, task) * config["local_epochs"]
-    if not recipe._site_context.masks:
+    if not recipe.site_context.masks:
         return task, first_seconds, seconds
     from ..guard import time_check
 
-    base, check = time_check(cast(Any, recipe), net, data.trained, examples * min(1, config["local_epochs"]))
+    base, check = time_check(cast("ChatTrainer", recipe), net, data.trained, examples * min(1, config["local_epochs"]))
     # The base scores each string and each row once. A short round has new ones each time.
     base += reference
     if config["local_epochs"] < 1:
@@ -184,22 +194,24 @@ def time_round(
     return task, first_seconds + base, seconds + check
 
 
-def time_preparation(recipe: Recipe, net: Any, examples: Sequence[Any], config: dict[str, Any]) -> float:
+def time_preparation(recipe: RecipeProtocol, net: Any, examples: Sequence[Any], config: dict[str, Any]) -> float:
     """Return the seconds in which the base judges the words of these examples for redaction."""
-    if not recipe._site_context.redacts or "base" not in recipe.training or recipe.privacy:
+    if not recipe.site_context.redacts or "base" not in recipe.training or recipe.privacy:
         return 0.0
     # On a CPU this is the batch whose step is timed next, and that step must not include this work.
     size = config["batch_size"] * (MAX_GPU_BATCHES if recipe.device == "cuda" else 1)
     sample, scale = typical_batch(recipe, examples, size)
-    return scale * timed(recipe._prepare_steps, net, DryRunTask(Examples(sample, [], {}), config))
+    return scale * timed(recipe.prepare_steps, net, DryRunTask(Examples(sample, [], {}), config))
 
 
-def train_epoch(recipe: Recipe, net: Any, config: dict[str, Any], examples: Sequence[Any]) -> None:
+def train_epoch(recipe: RecipeProtocol, net: Any, config: dict[str, Any], examples: Sequence[Any]) -> None:
     task: Any = DryRunTask(Examples(examples, [], {}), config)
     recipe.train(net, task)
 
 
-def time_evaluation(recipe: Recipe, model: Model, data: Examples, config: dict[str, Any]) -> tuple[float, float]:
+def time_evaluation(
+    recipe: RecipeProtocol, model: Model, data: Examples, config: dict[str, Any]
+) -> tuple[float, float]:
     """Return the extra seconds of the first evaluation, and those of any. Rounds with record-level noise have none."""
     if recipe.privacy or not recipe.has_example_losses or not len(data.held_out):
         return 0.0, 0.0
@@ -207,7 +219,7 @@ def time_evaluation(recipe: Recipe, model: Model, data: Examples, config: dict[s
     def evaluate(examples: Sequence[Any]) -> None:
         model.measure(recipe.session_metrics, DryRunTask(Examples(data.trained, examples, {}), config))
 
-    if recipe._has_graphs(model.target):
+    if recipe.computation.has_graphs(model.target):
         found = time_gpu_pass(recipe, evaluate, data.held_out, EVALUATED)
         return found.first, found.fixed + found.epoch
     size = QUICKLY_EVALUATED if recipe.is_built_in and "base" not in recipe.training else EVALUATED
@@ -220,10 +232,10 @@ def time_evaluation(recipe: Recipe, model: Model, data: Examples, config: dict[s
 def time_correction(recipe: Any, net: Any, task: Any, examples: int) -> tuple[float, float, float]:
     """Return the extra seconds of a first round of the correction, those of any round, and the bytes of its cache."""
     sample, terms = task.data.trained, recipe.privacy
-    clipped_sum = recipe._descent(net, task, {**terms, "noise_multiplier": 1}).clipped_sum
+    clipped_sum = recipe.descent(net, task, {**terms, "noise_multiplier": 1}).clipped_sum
     # A redacted row with an identifier is new in each step, so it takes as long the second time.
-    first, second = (timed(clipped_sum, [[one] for one in recipe._redrawn(sample)]) for _ in range(2))
-    cache_bytes, share = recipe._cache_size(net, sample, examples)
+    first, second = (timed(clipped_sum, [[one] for one in recipe.redrawn(sample)]) for _ in range(2))
+    cache_bytes, share = recipe.cache_size(net, sample, examples)
     scale, saved = examples / len(sample), share * max(0, first - second)
     return scale * saved, scale * (first - saved) * terms["sampling_rate"] * terms["steps"], cache_bytes
 

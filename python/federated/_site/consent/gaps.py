@@ -19,13 +19,14 @@ from ..site import Site, all_sites, readable_sites
 from ..status import State
 
 if TYPE_CHECKING:
-    from ...recipes import Examples, Recipe
+    from ...recipes import Examples
+    from ...recipes.protocol import RecipeProtocol
 
 # A new split costs a joined site all figures of its versions. So few repeated rows hardly bias those figures.
 STRAY_SHARE = 0.01
 
 
-def person_doubt(recipe: Recipe, sheet: Sheet, examples: Examples, has_epsilon: bool) -> Doubt | None:
+def person_doubt(recipe: RecipeProtocol, sheet: Sheet, examples: Examples, has_epsilon: bool) -> Doubt | None:
     """Return the open question about an unused column that may identify persons with several rows."""
     if recipe.protects_persons:
         return None
@@ -41,7 +42,7 @@ def person_doubt(recipe: Recipe, sheet: Sheet, examples: Examples, has_epsilon: 
     choices = [*(one.name for one in found), NO_GROUP]
     question = Question(GROUP, f"{fact}. Which column identifies a person?", choices)
     option, nobody = shell_words("--group", column.name), f"If it identifies nobody, add --group {NO_GROUP}."
-    has_joined = recipe._site_context.layout is not None
+    has_joined = recipe.site_context.layout is not None
     is_stray = has_joined and column.rows - column.persons < STRAY_SHARE * column.rows
     if has_epsilon:
         problem = (

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from ..._bases.loading import answers_in_float32, device_memory, stored_weights
 from ..._read.memory import size_text
-from ...recipes import Recipe
+from ...recipes.protocol import RecipeProtocol
 from ..model.install import form_in_use
 from ..settings import Settings
 from .forms import detail
@@ -24,26 +24,30 @@ class Phase(NamedTuple):
     advice: str = SMALLER
 
 
-def later_phases(recipe: Recipe, settings: Settings, peaks: Mapping[str, int], update: int, idle: int) -> list[Phase]:
+def later_phases(
+    recipe: RecipeProtocol, settings: Settings, peaks: Mapping[str, int], update: int, idle: int
+) -> list[Phase]:
     """Estimate the phases after a session. `update` is the size of an update, and `idle` the RAM of the libraries."""
     counts, device, phases = stored_weights(recipe.folder), recipe.device, []
     in_float32 = 4 * sum(counts.values())
     stored = sum(count * (2 if "16" in dtype else 4) for dtype, count in counts.items())
-    merging = idle + (in_float32 if recipe._spec.descriptor.has_head else stored)
+    merging = idle + (in_float32 if recipe.spec.descriptor.has_head else stored)
     if (settings.compare or settings.use == "tuned") and not settings.validate_only:
         size = max(peaks.values()) + COMPARED_COPIES * update * (device == "cpu")
         phases.append(Phase("tuning and comparing", size, device, "Join with --compare no --use joint"))
     if settings.keeps_adapter:
         export = Phase("an optional merged export", merging, "cpu", "Export it on a larger machine")
         return [*phases, Phase("answering", max(peaks["loading"], peaks["evaluating"]), device), export]
-    is_widened = recipe._spec.descriptor.has_head or answers_in_float32(sum(counts.values()))
+    is_widened = recipe.spec.descriptor.has_head or answers_in_float32(sum(counts.values()))
     answering = (in_float32 if is_widened else stored) + idle * (device == "cpu")
     if form_in_use(settings, settings.training) == "merged":
         phases.append(Phase("installing", merging, "cpu"))
     return [*phases, Phase("answering", answering, device)]
 
 
-def memory_notes(recipe: Recipe, settings: Settings, peaks: Mapping[str, int], update: int, idle: int) -> Iterator[str]:
+def memory_notes(
+    recipe: RecipeProtocol, settings: Settings, peaks: Mapping[str, int], update: int, idle: int
+) -> Iterator[str]:
     def amount(phase: Phase) -> str:
         return size_text(phase.size) + " of RAM" * (phase.device != recipe.device)
 

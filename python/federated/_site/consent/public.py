@@ -6,19 +6,23 @@ import json
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, cast
 
 from ..._read.sheet import WARNING
 from ...recipes import Examples
+from ...recipes.protocol import RecipeProtocol
 from ...recipes.public import MAX_CORRECTED_TOKENS
 from ..settings import Settings
 from .forms import detail, screen_line
+
+if TYPE_CHECKING:
+    from ...recipes.chat.trainer import ChatTrainer
 
 # Above this share of answers with a token that cannot be trained, a site is warned.
 MANY_UNTRAINABLE = 0.1
 
 
-def describe(settings: Settings, recipe: Any, examples: Examples) -> Iterator[str]:
+def describe(settings: Settings, recipe: RecipeProtocol, examples: Examples) -> Iterator[str]:
     facts, descriptor, public = settings.spec.public_examples, settings.spec.descriptor, settings.public_answers or ()
     if not facts or not descriptor.takes_public_examples:
         return
@@ -36,7 +40,7 @@ def describe(settings: Settings, recipe: Any, examples: Examples) -> Iterator[st
             f"A session with record-level privacy trains only a correction of the model's output, for {tokens:,} tokens"
             " of the public answers. It cannot teach the model other tokens. The adapter's part of its updates is zero."
         )
-    own = [text for example in (*examples.trained, *examples.held_out) for text in recipe._answer_texts(example)]
+    own = [text for example in (*examples.trained, *examples.held_out) for text in recipe.answer_texts(example)]
     if not own:
         return
     new, with_new_word = uncovered_shares(own, public)
@@ -53,11 +57,12 @@ def describe(settings: Settings, recipe: Any, examples: Examples) -> Iterator[st
         )
 
 
-def untrainable_share(recipe: Any, own: Sequence[str], public: Sequence[str]) -> float:
+def untrainable_share(recipe: RecipeProtocol, own: Sequence[str], public: Sequence[str]) -> float:
     """Return the share of answers with a token outside the correction, which has the public answers' commonest."""
-    counts = Counter(token for text in public for token in recipe.encoder.continuation(text))
+    encoder = cast("ChatTrainer", recipe).encoding.encoder
+    counts = Counter(token for text in public for token in encoder.continuation(text))
     trained = {token for token, _ in counts.most_common(MAX_CORRECTED_TOKENS)}
-    return sum(not trained.issuperset(recipe.encoder.continuation(text)) for text in own) / len(own)
+    return sum(not trained.issuperset(encoder.continuation(text)) for text in own) / len(own)
 
 
 def uncovered_shares(own: Sequence[str], public: Sequence[str]) -> tuple[float, float]:

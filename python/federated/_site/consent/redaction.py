@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING, cast
+
 from ..data import SiteData
+
+if TYPE_CHECKING:
+    from ...recipes.chat.trainer import ChatTrainer
 
 RISK = "A model can recite names and other details from your data at other sites."
 WITH_NOISE = (
@@ -17,7 +22,7 @@ def learned_share(data: SiteData) -> float | None:
 
     learned = total = 0.0
     for member in data.members.values():
-        if (share := learned_share_of_text(member.recipe, member.reading.sheet)) is not None:
+        if (share := learned_share_of_text(cast("ChatTrainer", member.recipe), member.reading.sheet)) is not None:
             tokens = sum(map(member.recipe.example_weight, member.reading.examples.trained))
             learned, total = learned + share * tokens, total + tokens
     return learned / total if total else None

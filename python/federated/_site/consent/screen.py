@@ -38,7 +38,7 @@ from .sent import Sent
 from .units import unit_word
 
 if TYPE_CHECKING:
-    from ...recipes import Recipe
+    from ...recipes.protocol import RecipeProtocol
     from .dry_run import DryRun
 
 # The dry run names the tensors of an update only if a reader can take them in.
@@ -130,7 +130,7 @@ def terms(proposal: Proposal, sent: Sent) -> dict[str, list[str]]:
         "Public examples:": list(public.describe(settings, recipe, reading.examples)),
         "What the things that you send can reveal:": [
             *sent.notes(),
-            *(recipe._disclosures(reading.examples) if sent.has(*RECIPE_CONTENTS) else ()),
+            *(recipe.disclosures(reading.examples) if sent.has(*RECIPE_CONTENTS) else ()),
             *(exposure(settings, sent.gate.rules) if sent.has("weights") else ()),
         ],
         "You also agree to each of these. To choose, pass --share with a list, or none:": list(sent.shares()),
@@ -194,15 +194,15 @@ def training_data(data: SiteData, gate: Gate) -> Iterator[str]:
     yield from (*fields.describe(settings), *example(shown.recipe, shown.reading), *notes)
 
 
-def example(recipe: Recipe, reading: Reading) -> Iterator[str]:
-    if len(labels := reading.labels(recipe)) == 1 and not recipe._is_multi_label:
+def example(recipe: RecipeProtocol, reading: Reading) -> Iterator[str]:
+    if len(labels := reading.labels(recipe)) == 1 and not recipe.is_multi_label:
         yield (
             f'{WARNING}all examples have the label "{min(labels)}".'
             " The model can learn the other labels only from other sites."
         )
     # The indent keeps the creator's and the data's text apart from ours.
     lines = ["The model will see:", *indented(recipe.show(reading.examples.trained[0]).split("\n"))]
-    if not recipe._spec.descriptor.generates_text:
+    if not recipe.spec.descriptor.generates_text:
         yield from map(detail, lines)
         return
     # A chat model can recite what it learns, so its site always sees which text that is.
@@ -252,7 +252,7 @@ def test_cost(settings: Settings, sent: Sent) -> Iterator[str]:
         )
 
 
-def local_work(settings: Settings, recipe: Recipe, found: DryRun) -> Iterator[str]:
+def local_work(settings: Settings, recipe: RecipeProtocol, found: DryRun) -> Iterator[str]:
     if settings.spec.base:
         line = base_line(settings.spec.base, recipe.folder)
         yield briefly(line) if settings.spec.base.get("files") else line
@@ -332,7 +332,7 @@ def exposure(settings: Settings, rules: Mapping[str, Any]) -> Iterator[str]:
         yield f"{WARNING}without redaction, anyone who has the model can ask it for the label of a name in your texts."
 
 
-def guarantees(recipe: Recipe, sent: Sent) -> Iterator[str]:
+def guarantees(recipe: RecipeProtocol, sent: Sent) -> Iterator[str]:
     """Describe the protections that fed enforces on this machine. Only the full terms name those that it does not."""
     rules = sent.gate.rules
     if not sent.has("weights"):

@@ -16,7 +16,7 @@ from ..settings import Settings
 from .forms import detail, summary
 
 if TYPE_CHECKING:
-    from ...recipes import Recipe
+    from ...recipes.protocol import RecipeProtocol
     from .dry_run import DryRun
 
 ANSWER_SCORES = ("token_accuracy", "exact_match")
@@ -51,10 +51,10 @@ def update_size(found: DryRun, rules: Mapping[str, Any]) -> str:
     return masked if is_certain else f"{plain}, or {masked} with secure aggregation"
 
 
-def tensor_contents(recipe: Recipe) -> set[str]:
+def tensor_contents(recipe: RecipeProtocol) -> set[str]:
     """Return what the updates hold besides weights. A custom recipe has the contents of its built-in ancestors."""
-    if not recipe._spec.is_custom:
-        return set(recipe._spec.contents)
+    if not recipe.spec.is_custom:
+        return set(recipe.spec.contents)
     ancestors = {kind.__name__ for kind in type(recipe).__mro__}
     known = [one for revisions in DESCRIPTORS.values() for one in revisions]
     known += [one.without_base for one in known if one.without_base]
@@ -79,7 +79,7 @@ def details(data: SiteData, found: DryRun, gate: Gate) -> dict[str, str | bool]:
         "metrics": bool(metric_names(found)),
         "answer_scores": any(name in found.metrics for name in ANSWER_SCORES),
         "evaluated": "num_examples" in found.metrics and evaluated,
-        "counts": recipe._has_sums or has_only_loss_sums(settings),
+        "counts": recipe.has_sums or has_only_loss_sums(settings),
         "task_scores": can_score(settings) and (SCORE_SUMS if settings.spec.declaration else KIND_SUMS),
         "test_size": "test_seconds" in figures,
         "calibration": calibration_cells(found) > 0,

@@ -9,8 +9,8 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from ..._read.split import take
-from ...recipes import Recipe
 from ...recipes.loop import computed_lengths, lengths_of, micro_batches
+from ...recipes.protocol import RecipeProtocol
 
 # The typical batch is chosen among this many.
 CANDIDATES = 64
@@ -25,14 +25,16 @@ class TimedBatch(NamedTuple):
     scale: float
 
 
-def computed_tokens(recipe: Recipe, batch: Sequence[Any]) -> int:
+def computed_tokens(recipe: RecipeProtocol, batch: Sequence[Any]) -> int:
     """Count the tokens of a pass, with its padding. A prefix that packed rows share counts once."""
     # DP-SGD passes each unit through the model alone.
     parts = ([one] for one in batch) if recipe.privacy else micro_batches(recipe, batch)
     return sum(int(computed_lengths(recipe, part).sum()) for part in parts)
 
 
-def typical_batch(recipe: Recipe, examples: Sequence[Any], size: int, pass_size: int | None = None) -> TimedBatch:
+def typical_batch(
+    recipe: RecipeProtocol, examples: Sequence[Any], size: int, pass_size: int | None = None
+) -> TimedBatch:
     """Choose a batch of about the mean cost, because time is only roughly proportional to tokens.
 
     `pass_size` is the batch size of the whole pass, if that differs.
@@ -61,7 +63,7 @@ class PassTime(NamedTuple):
 
 
 def time_gpu_pass(
-    recipe: Recipe, run: Callable[[Sequence[Any]], object], examples: Sequence[Any], size: int
+    recipe: RecipeProtocol, run: Callable[[Sequence[Any]], object], examples: Sequence[Any], size: int
 ) -> PassTime:
     """Time `run` on one batch and on several.
 

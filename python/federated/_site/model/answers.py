@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ..._evaluate.scoring.answer_scores import answer_measures, majority, references_of, scored_answer
 from ..._evaluate.scoring.measures import Figure, figures_of
@@ -13,31 +13,34 @@ from ..._use.answerer import Answerer
 from ..._util.statistics.means import numbered
 from ..._workload.declaration import LABEL
 
+if TYPE_CHECKING:
+    from ...recipes.chat.trainer import ChatTrainer
+
 # A model answers at most so many prompts, and generates at most so many tokens for all of them.
 MAX_EXAMPLES, MAX_TOKENS = 50, 8192
 
 
 class AnswerSample:
-    def __init__(self, recipe: Any, net: Any, examples: Examples) -> None:
-        task = recipe._spec.declaration
+    def __init__(self, recipe: ChatTrainer, net: Any, examples: Examples) -> None:
+        task = recipe.spec.declaration
         self.kind = task.kind if task else None
         self.schema: str = task.schema if task else ""
         self.answerer = Answerer(net, recipe.tokenizer, task)
         # Against redacted answers, a model that writes only placeholders would be right.
-        talks = [getattr(talk, "original", talk) for talk in examples.held_out]
+        talks = [talk.original for talk in examples.held_out]
         prompts = {at: prompt for at, talk in enumerate(talks) if (prompt := prompt_of(talk))}
         self.references, self.max_new_tokens = references_of(prompts, self.kind), 0
         self.prompts: dict[int, list[int]] = {}
         for at in random.Random(0).sample(list(self.references), min(MAX_EXAMPLES, len(self.references))):
             # An answer may be half as long again as the longest reference.
-            longest = max(len(recipe.encoder.ids(text)) for text in self.references[at])
+            longest = max(len(recipe.encoding.encoder.ids(text)) for text in self.references[at])
             if isinstance(self.references[at][0], ToolCalls) or recipe.given.get("reasoning"):
                 # The model also writes its reasoning, and a template's notation of a call can be longer than its JSON.
-                longest = max([longest, *recipe._answer_lengths(talks[at])[-1:]])
+                longest = max([longest, *recipe.encoding.answer_lengths(talks[at])[-1:]])
             limit = min(MAX_TOKENS, max(self.max_new_tokens, longest + longest // 2 + 4))
             if (len(self.prompts) + 1) * limit > MAX_TOKENS:
                 break
-            if len(ids := recipe.render(prompts[at].messages, True)) < recipe.context_length:
+            if len(ids := recipe.encoding.render(prompts[at].messages, True)) < recipe.encoding.context_length:
                 self.prompts[at], self.max_new_tokens = ids, limit
         groups = examples.held_out_groups or range(len(examples.held_out))
         self.groups = numbered([groups[at] for at in self.prompts])

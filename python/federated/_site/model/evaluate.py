@@ -56,7 +56,7 @@ def held_out_report(model: Path, settings: Settings) -> dict[str, Any]:
         predictor = load(model)
         assert isinstance(predictor, BasePredictor), "a chat model has no report"
         # Nothing is sent, so no cell is too small.
-        predictor.recipe._bind_context(replace(context_of(settings), small_cells=(0, 0)))
+        predictor.recipe.bind_context(replace(context_of(settings), small_cells=(0, 0)))
         file = Path(settings.file)
         reading = dataset.Reading(file, *dataset.load(predictor.recipe, file, settings.answers))
         # The model is in the site's folder of models.

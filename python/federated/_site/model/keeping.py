@@ -32,6 +32,7 @@ from ..status import DeclinedVersion
 from .splits import has_old_split
 
 if TYPE_CHECKING:
+    from ...recipes.chat.trainer import ChatTrainer
     from ..task_test import SiteTest
 
 # A loss must rise by more than this share to count as worse.
@@ -117,12 +118,12 @@ class VersionTrial:
         return lower_score(metric_of(task) if task else "exact_match", *columns)
 
     def example_scores(self, net: Any) -> Scores:
-        recipe, rows = cast(Any, self.member.recipe), self.examples.held_out
+        recipe, rows = cast("ChatTrainer", self.member.recipe), self.examples.held_out
         if not has_only_loss_sums(self.site.settings):
             return recipe_scores(recipe, net, rows)
         # A session's loss allows for the words that redaction never teaches.
         recipe.session_metrics(net, SimpleNamespace(data=self.examples))
-        return Scores.of_losses(recipe._evaluated_losses, [recipe.example_weight(one) for one in rows])
+        return Scores.of_losses(recipe.evaluated_losses, [recipe.example_weight(one) for one in rows])
 
     def by_predictions(self, *files: Path) -> str | None:
         """Compare by accuracy if there is one, as the coordinator does, and otherwise by the loss."""

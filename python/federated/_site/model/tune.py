@@ -14,7 +14,7 @@ import threading
 from collections.abc import Iterator, Mapping
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 import torch
 from safetensors.numpy import load_file
@@ -45,6 +45,9 @@ from .answers import AnswerSample
 from .compare import Comparison, identity, pending_comparisons
 from .folds import complete_run, fold_model
 from .install import ModelFile, install, installed
+
+if TYPE_CHECKING:
+    from ...recipes.chat.trainer import ChatTrainer
 
 # This process holds several sets of weights beside the idle Island. Smaller micro-batches make up for that memory.
 MICRO_BATCH_SHARE = 0.5
@@ -152,7 +155,7 @@ class MemberTraining:
         self.trainer = recipe_trainer(recipe, self.model, examples, local.config, host_id, self.folder, rounds)
         training = definition(self.installed["training"])
         inputs: list[object] = [self.settings.answers, recipe.split_salt, training, self.trainer.config]
-        context = recipe._site_context
+        context = recipe.site_context
         if context.redacts or context.system:
             inputs += [context.redacts, context.redacts_tuning, context.keep, context.system]
         if context.redacts:
@@ -191,7 +194,7 @@ class MemberTraining:
         rounds = (self.local.earlier_rounds + self.local.rounds) * self.cross_validation.get("folds", 1)
         time_needed = extra_time(self.settings, rounds if must_compare else 0)
         self.say(f"{work} for version {self.installed['version']} ({time_needed}). Sessions take priority.")
-        generates_text = self.data.recipe._spec.descriptor.generates_text
+        generates_text = self.data.recipe.spec.descriptor.generates_text
         if (must_compare or generates_text) and "memorisation" not in self.state:
             found = audit(self.trainer, self.local.joint, self.trainer.scores(self.local.joint))
             self.save(memorisation=self.with_recital(found) if generates_text else found)
@@ -209,22 +212,27 @@ class MemberTraining:
             in_use = Comparison(self.local.site, self.member, self.installed).wanted
             self.say(" ".join(filter(None, (verdict(result, in_use), shortfall(result, in_use), "See fed status."))))
 
+    @property
+    def chat(self) -> ChatTrainer:
+        """The recipe, for the checks that only a chat model gets."""
+        return cast("ChatTrainer", self.data.recipe)
+
     def with_recital(self, found: dict[str, Any]) -> dict[str, Any]:
         """Test all examples for recital, and keep the memorised strings for the owner."""
         examples = self.data.reading.examples
-        recited = recital(self.data.recipe, self.model, examples.trained, examples.held_out)
+        recited = recital(self.chat, self.model, examples.trained, examples.held_out)
         add_strings(self.member.folder, KNOWN, recited.strings)
         add_strings(self.member.folder, SHARED, recited.labels)
         return with_recitals(found, [recited])
 
     def forgetting(self, models: Mapping[str, Arrays]) -> dict[str, int]:
-        return forgetting(self.data.recipe, self.model, self.data.reading.examples.trained, models)
+        return forgetting(self.chat, self.model, self.data.reading.examples.trained, models)
 
     def score_answers(self) -> None:
         """Score generated answers. After a cross-validation alone, no model was trained on the usual split here."""
         alone = Alone.load(self.folder / "alone.npz", self.key)
         models = {"base": self.local.base, "alone": alone.best_weights if alone else {}, "joint": self.local.joint}
-        sample = AnswerSample(self.data.recipe, self.model.target, self.data.reading.examples)
+        sample = AnswerSample(self.chat, self.model.target, self.data.reading.examples)
         earlier = self.state.get("answer_scores", {})
         # An interrupted comparison may have scores by other rules, which one table must not mix with these.
         scored = earlier["models"] if earlier.get("scoring_rules") == SCORING_RULES else {}
@@ -261,7 +269,7 @@ class MemberTraining:
 
     def untested_labels(self) -> list[str]:
         recipe, reading = self.data.recipe, self.data.reading
-        tested = reading.labels(recipe) if self.cross_validation else recipe._count_labels(reading.examples.held_out)
+        tested = reading.labels(recipe) if self.cross_validation else recipe.count_labels(reading.examples.held_out)
         return [name for name in recipe.class_names if name not in tested] if tested else []
 
     def compare_held_out(self, tuned: Arrays) -> dict[str, Any]:

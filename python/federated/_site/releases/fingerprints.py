@@ -16,7 +16,7 @@ from ..._read.hashes import mixed
 from ..._read.split import ExampleArray
 
 if TYPE_CHECKING:
-    from ...recipes import Recipe
+    from ...recipes.protocol import RecipeProtocol
 
 # `row` combines the other fields. This type and the hashes in it are a stored format.
 ROW = np.dtype([("row", "<u8"), ("content", "<u8"), ("person", "<u8"), ("is_held_out", "?")])
@@ -69,7 +69,7 @@ def rows_of(examples: Sequence[Any], groups: Sequence[Any], is_held_out: bool) -
     return rows
 
 
-def traces_of(recipe: Recipe, examples: Sequence[Any], groups: Sequence[Any]) -> Traces:
+def traces_of(recipe: RecipeProtocol, examples: Sequence[Any], groups: Sequence[Any]) -> Traces:
     indexes = np.arange(len(examples))
     if isinstance(examples, ExampleArray):
         # Equal rows of two persons are two observations. Only a salt keeps a row's group the same in another file.
@@ -79,7 +79,7 @@ def traces_of(recipe: Recipe, examples: Sequence[Any], groups: Sequence[Any]) ->
     return Traces(np.concatenate(hashes), np.concatenate([indexes, indexes.repeat(list(map(len, own)))]))
 
 
-def marks_of(recipe: Recipe, examples: Sequence[Any]) -> Iterator[Iterator[Any]]:
+def marks_of(recipe: RecipeProtocol, examples: Sequence[Any]) -> Iterator[Iterator[Any]]:
     """Yield for each example its split key, its content and its person."""
     originals = [one.original if isinstance(one, Example) else one for one in examples]
     # A user's recipe may have changed its examples after the split, so that they no longer have keys.

@@ -20,19 +20,19 @@ from .history import RowHistory
 from .rule import MIN_PERSONS
 
 if TYPE_CHECKING:
-    from ...recipes import Recipe
+    from ...recipes.protocol import RecipeProtocol
 
 FILE = "incomplete"
 COUNTS = np.dtype([("persons", np.int64), ("digest", np.uint64)])
 
 
-def may_send(reading: Reading, recipe: Recipe, folder: Folder) -> bool:
+def may_send(reading: Reading, recipe: RecipeProtocol, folder: Folder) -> bool:
     history = RowHistory(folder)
     earlier, now = sent_counts(history), counts_of(reading, recipe, history)
     return bool(((earlier == now) | (abs(earlier["persons"] - now["persons"]) >= MIN_PERSONS)).all())
 
 
-def record(reading: Reading, recipe: Recipe, folder: Folder) -> None:
+def record(reading: Reading, recipe: RecipeProtocol, folder: Folder) -> None:
     history = RowHistory(folder)
     history.store(FILE, {"counts": np.union1d(sent_counts(history), counts_of(reading, recipe, history))})
 
@@ -41,7 +41,7 @@ def sent_counts(history: RowHistory) -> Array:
     return history.load(FILE).get("counts", np.empty(0, COUNTS))
 
 
-def counts_of(reading: Reading, recipe: Recipe, history: RowHistory) -> Array:
+def counts_of(reading: Reading, recipe: RecipeProtocol, history: RowHistory) -> Array:
     (digest,) = history.keyed(hashes_of([sorted(reading.missing_cells(recipe).items())]))
     return np.array([(persons_left_out(reading), digest)], COUNTS)
 

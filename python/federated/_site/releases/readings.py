@@ -21,12 +21,13 @@ from .fingerprints import group_hashes, rows_of, traces_of
 from .history import RowHistory
 
 if TYPE_CHECKING:
-    from ...recipes import Examples, Recipe
+    from ...recipes import Examples
+    from ...recipes.protocol import RecipeProtocol
 
 WHY = f"so that the difference of two results never reveals fewer than {rule.MIN_PERSONS} persons"
 
 
-def without_trained_groups(data: Examples, recipe: Recipe, history: RowHistory) -> Examples:
+def without_trained_groups(data: Examples, recipe: RecipeProtocol, history: RowHistory) -> Examples:
     """Move the held-out groups that were once trained on back to training. A very small or uneven file resplits."""
     if not len(data.held_out) or not len(history.trained) or len(data.held_out_groups) != len(data.held_out):
         return data
@@ -48,7 +49,7 @@ def fingerprints(data: Examples, test: Reading | None) -> Array:
     return np.concatenate(parts)
 
 
-def releasable(reading: Reading, recipe: Recipe, folder: Folder) -> Reading:
+def releasable(reading: Reading, recipe: RecipeProtocol, folder: Folder) -> Reading:
     """Return the reading without the rows that must wait. Record-level noise protects each person by itself."""
     if recipe.privacy or not (history := RowHistory(folder)).releases.count:
         return reading
@@ -79,14 +80,14 @@ def require_enough(chosen: Array, rows: Array) -> None:
         )
 
 
-def restricted(recipe: Recipe, reading: Reading, data: Examples) -> Examples:
+def restricted(recipe: RecipeProtocol, reading: Reading, data: Examples) -> Examples:
     # The sheet has its notes already.
     sheet = copy.copy(reading.sheet)
     sheet.notes = []
-    return recipe._restricted(sheet, data)
+    return recipe.restricted(sheet, data)
 
 
-def restricted_test(recipe: Recipe, test: Reading, is_chosen: Array) -> Reading:
+def restricted_test(recipe: RecipeProtocol, test: Reading, is_chosen: Array) -> Reading:
     data = subset(test.examples, np.ones(len(test.examples), bool), is_chosen)
     if not len(data.held_out):
         return replace(test, examples=data)
@@ -128,7 +129,7 @@ def record_release(reading: Reading, folder: Folder) -> None:
     history.add_release(rows)
 
 
-def record_training(reading: Reading, recipe: Recipe, folder: Folder) -> None:
+def record_training(reading: Reading, recipe: RecipeProtocol, folder: Folder) -> None:
     RowHistory(folder).add_trained(traces_of(recipe, reading.examples.trained, reading.examples.groups).hashes)
 
 

@@ -39,7 +39,7 @@ from . import screen
 from .members import Tenants
 
 if TYPE_CHECKING:
-    from ...recipes import Recipe
+    from ...recipes.protocol import RecipeProtocol
     from ..consent.dry_run import DryRun
 
 # A session recruits only Islands that exist, so an idle site looks for new tenants too: at most once in so many
@@ -166,7 +166,7 @@ class TenantData(SiteData):
         columns, decisions = self.site.settings.columns, decisions_in(reading.sheet.layout)
         return Baseline(summary=reading.counts, columns=columns, missing=reading.missing, decisions=decisions)
 
-    def recipe_for(self, member: Member) -> Recipe:
+    def recipe_for(self, member: Member) -> RecipeProtocol:
         recipe = self.shared.recipe_for(member.split_salt)
         rebind(recipe, layout=layout_of(self.site.settings, member.baseline))
         return recipe
@@ -181,13 +181,12 @@ class TenantData(SiteData):
                     self.tenants.save(data.member)
 
     def check_recipe(self) -> None:
-        from ...recipes import Recipe
 
         recipe = self.recipe
-        if type(recipe).read_data is not Recipe.read_data:
-            raise FederatedError(f'the recipe "{recipe._spec.recipe}" reads other files, and does not support --by')
-        for name in (*getattr(recipe, "inputs", ()), getattr(recipe, "target", "")):
-            if plain_name(str(name)) == plain_name(self.tenants.tenancy.column):
+        if recipe.reads_own_files:
+            raise FederatedError(f'the recipe "{recipe.spec.recipe}" reads other files, and does not support --by')
+        for name in recipe.model_columns:
+            if plain_name(name) == plain_name(self.tenants.tenancy.column):
                 raise FederatedError(
                     f'the workload\'s model uses the column "{name}", but the tenant column is never given to a model.'
                     " Create the workload from a sample without this column"

@@ -1,5 +1,5 @@
 """The recipe `chat`: teaches a language model to answer as in the conversations of the sites."""
 
-from .trainer import Chat
+from .recipe import Chat
 
 __all__ = ["Chat"]

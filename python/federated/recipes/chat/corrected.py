@@ -26,8 +26,8 @@ from ..privacy import frozen
 from ..warm_start import PUBLIC_RATE, REFERENCE_WIDTH, public_task, warm_start
 from .correction import LOGIT_SCALE, add_correction, correction_of
 from .noise_rate import sgd_for_noise
-from .trainer import Chat
 from .states import AnswerStates, StateCache, final_states
+from .trainer import ChatTrainer
 
 # The whitening is fitted on at most so many public examples.
 WHITENED_EXAMPLES = 1000
@@ -39,16 +39,16 @@ NEGLIGIBLE = 1e-12
 CACHES = WeakKeyDictionary[Any, StateCache]()
 
 
-class CorrectedChat(Chat):
-    recipe_revision = Chat.recipe_revision
+class CorrectedChat(ChatTrainer):
+    recipe_revision = ChatTrainer.recipe_revision
     # The learning rate is the standard deviation of the noise that a session leaves in a typical logit.
     private_training = {"learning_rate": 1.4, "clip_norm": 0.05 * LOGIT_SCALE}
 
     def build(self) -> torch.nn.Module:
-        add_correction(net := super().build(), self._spec.correction_tokens)
+        add_correction(net := super().build(), self.spec.correction_tokens)
         return net
 
-    def _learn_public(self, net: Any, examples: Examples) -> None:
+    def learn_public(self, net: Any, examples: Examples) -> None:
         width = net.get_output_embeddings().weight.shape[1]
         rate = PUBLIC_RATE * min(1, REFERENCE_WIDTH / width)
         with frozen([correction_of(net).weight]):
@@ -60,10 +60,10 @@ class CorrectedChat(Chat):
     def _fit_correction(self, net: Any, examples: Sequence[Any]) -> None:
         """Fix the tokens and the whitening. They are published with version 1, so the examples must be public."""
         correction, layer = correction_of(net), net.get_output_embeddings()
-        tokens = torch.tensor(self._answer_tokens(examples))
+        tokens = torch.tensor(self.answer_tokens(examples))
         rows = layer.weight.detach()[tokens].float().cpu()
         second_moment, count = torch.zeros(correction.whitening.shape, dtype=torch.double), 0
-        self._try_packing(net.eval())
+        self.computation.try_packing(net.eval())
         for part in micro_batches(self, examples[:: math.ceil(len(examples) / WHITENED_EXAMPLES)]):
             states, logits, _ = (tensor.cpu() for tensor in final_states(self, net, part))
             second_moment += states.double().T @ states.double()
@@ -77,7 +77,7 @@ class CorrectedChat(Chat):
         with frozen([correction_of(net).weight]):
             super().train(net, task)
 
-    def _descent(self, net: Any, task: Task, mechanism: Mapping[str, Any]) -> Descent:
+    def descent(self, net: Any, task: Task, mechanism: Mapping[str, Any]) -> Descent:
         weight, cache = correction_of(net).weight, CACHES.setdefault(net, StateCache())
         # Dropout would make the states random.
         cache.validate(net.eval())
@@ -85,7 +85,7 @@ class CorrectedChat(Chat):
         optimizer = sgd_for_noise([weight], task, mechanism, noise, MAX_SIGNAL_STEP / LOGIT_SCALE)
         return Descent([weight], optimizer, partial(self._clipped_sum, net, cache, mechanism["clip_norm"]))
 
-    def _cache_size(self, net: Any, sample: Sequence[Any], examples: int) -> tuple[float, float]:
+    def cache_size(self, net: Any, sample: Sequence[Any], examples: int) -> tuple[float, float]:
         """Estimate from a sample the bytes that the states of so many examples take, and the share that fits."""
         cache = CACHES[net]
         needed = examples * fmean(cache.states(self, net, example).nbytes for example in sample)

@@ -25,7 +25,8 @@ from ..._workload.declared import answer_key, columns_found, declared_cells, inp
 from ..._workload.schema import ignored_marks, parsed_schema
 from ..._workload.schema.rows import VIOLATION, doubtful_rows, violating_rows
 from ...errors import FederatedError
-from .encoding import ChatEncoding, TooLong
+from ..protocol import RecipeProtocol
+from .encoding import TooLong
 from .examples import ExampleMaker, Rows
 from .loops import loop_warning
 from .redaction.redactor import Redactor
@@ -79,7 +80,7 @@ def print_violations(sheet: Sheet) -> None:
 
 
 class DeclaredExampleMaker(ExampleMaker):
-    def __init__(self, recipe: ChatEncoding, redactor: Redactor, task: Declaration) -> None:
+    def __init__(self, recipe: RecipeProtocol, redactor: Redactor, task: Declaration) -> None:
         super().__init__(recipe, redactor)
         self.task = task
         self.excess_lengths: list[int] = []
@@ -139,13 +140,13 @@ class DeclaredExampleMaker(ExampleMaker):
                 f"rows that are too long are left out: {len(self.excess_lengths):,}, with"
                 f" {self.lost_tokens / self.answer_tokens:.1%} of the answers' tokens. {self.length_advice()}"
             )
-        sheet.warn(loop_warning(self.recipe, self.task, rows))
+        sheet.warn(loop_warning(self.encoding, self.task, rows))
         indented = next((one.messages for one in rows.values() if one[-1]["content"].startswith(("  ", "\t"))), None)
-        if indented and indented[-1]["content"].rstrip() not in unescaped(self.recipe.encoder.completion(indented)):
+        if indented and indented[-1]["content"].rstrip() not in unescaped(self.encoding.encoder.completion(indented)):
             sheet.warn("the base model's chat template removes the indentation of an answer's first line.")
 
     def length_advice(self) -> str:
-        longest, context = max(self.excess_lengths), self.recipe.context_length
+        longest, context = max(self.excess_lengths), self.encoding.context_length
         advice = f"All would fit a workload with --option max_length={longest}"
         if longest > context:
             return f"{advice}, on a base model with a context of more than {context} tokens."

@@ -7,7 +7,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ..._bases.chat_template import takes_system
 from ..._bases.loss_mask import Unlearnable
@@ -34,6 +34,9 @@ from .declared import declared_examples, print_violations
 from .loops import drafted_loops
 from .redaction.trial import draft_notes
 from .schema_draft import SchemaOffer, drafted_schema, null_notes
+
+if TYPE_CHECKING:
+    from .trainer import ChatTrainer
 
 # The drafted max_length is the smallest power of two that fits this share of the sample.
 COVERAGE = 0.99
@@ -69,7 +72,7 @@ class SampleTask:
     sheet: Sheet
     options: dict[str, Any]
     task: Declaration
-    recipe: Any
+    recipe: ChatTrainer
     talks: dict[int, Example]
     # The number of tokens of each usable row, by line.
     lengths: dict[int, int]
@@ -96,7 +99,7 @@ def read_task(
         options["group"] = person
         sheet.notes.append(drafted_group_note(person))
     options |= default_system(recipe_with(options))
-    task = drafted_kind(sheet, recipe_with(options)._spec.declaration, options.get("group"))
+    task = drafted_kind(sheet, recipe_with(options).spec.declaration, options.get("group"))
     recipe = recipe_with(options, task.answer)
     talks, report = declared_examples(sheet, task)
     lengths, left_out = {}, report.left_out
@@ -110,10 +113,10 @@ def read_task(
     if not lengths:
         print_violations(sheet)
         raise FederatedError(f'no row of "{sample}" can be used: {causes[0]}')
-    task, loop_notes = drafted_loops(recipe, task, talks)
+    task, loop_notes = drafted_loops(recipe.encoding, task, talks)
     if not options.keys() & {"max_length", "longest"}:
         needed = max(MIN_LENGTH, sorted(lengths.values())[math.ceil(COVERAGE * len(lengths)) - 1])
-        options["max_length"] = int(min(2 ** math.ceil(math.log2(needed)), recipe.context_length))
+        options["max_length"] = int(min(2 ** math.ceil(math.log2(needed)), recipe.encoding.context_length))
     notes = [f"Left out: {cause}" for cause in causes]
     return SampleTask(sheet, options, task, recipe_with(options, task.answer), talks, lengths, notes, loop_notes)
 
@@ -130,7 +133,7 @@ def draft(
     read = read_task(sample, options, ignored, base, answers)
     sheet, task, recipe, lengths = read.sheet, read.task, read.recipe, read.lengths
     lines, limit = sorted(lengths, key=lengths.__getitem__), recipe.given["max_length"]
-    fitting = sum(length <= min(limit, recipe.context_length) for length in lengths.values())
+    fitting = sum(length <= min(limit, recipe.encoding.context_length) for length in lengths.values())
     group = read.options.get("group")
     used = {*task.columns, *(sheet.matches(group) if group else ())}
     unused = [name for name in sheet.columns if name not in used]
@@ -146,11 +149,11 @@ def draft(
         *sheet.notes,
         *identifier_warnings(sheet, task.inputs),
         # With epsilon, noise replaces the rules whose cost these notes state.
-        *(() if has_epsilon else draft_notes(recipe, sheet)),
+        *(() if has_epsilon else draft_notes(recipe, task, sheet)),
     ]
     # A rather short row shows the form best.
-    example = "\n".join(recipe.shown_lines(read.talks[lines[len(lines) // 4]]))
-    return TaskDraft(read.options, notes, example, list(recipe._creation_notes()), task.answer)
+    example = "\n".join(recipe.encoding.shown_lines(read.talks[lines[len(lines) // 4]]))
+    return TaskDraft(read.options, notes, example, list(recipe.creation_notes()), task.answer)
 
 
 def offered_schema(
@@ -174,9 +177,9 @@ def offered_schema(
     return offer
 
 
-def default_system(recipe: Any) -> dict[str, str]:
+def default_system(recipe: ChatTrainer) -> dict[str, str]:
     """Return the option that gives a new declared task its system message, unless its creator has chosen one."""
-    if not recipe._spec.declaration or "system" in recipe._spec.options:
+    if not recipe.spec.declaration or "system" in recipe.spec.options:
         return {}
     # A template without that role has no persona to displace, and would put the message before each input.
     return {"system": NEUTRAL_SYSTEM} if takes_system(recipe.tokenizer) else {}

@@ -16,7 +16,8 @@ from ..._read.conversations.messages import learned, with_system
 from ..._read.example import Example, Report
 from ..._read.sheet import ALSO_TRAINED
 from ..._read.split import Examples, RowSources
-from .encoding import ChatEncoding, TooLong
+from ..protocol import RecipeProtocol
+from .encoding import TooLong
 from .redaction.redactor import Redactor
 from .report import system_notes
 
@@ -30,8 +31,9 @@ FIRST_ANSWERS = 16
 class ExampleMaker(ABC):
     """Holds the order of the steps, and those that are the same for conversations and for a declared task."""
 
-    def __init__(self, recipe: ChatEncoding, redactor: Redactor) -> None:
-        self.recipe, self.redactor, self.context = recipe, redactor, recipe._site_context
+    def __init__(self, recipe: RecipeProtocol, redactor: Redactor) -> None:
+        self.recipe, self.context = recipe, recipe.site_context
+        self.redactor, self.encoding = redactor, redactor.encoding
 
     def from_rows(self, sheet: Sheet) -> Examples:
         rows, reading = self.read(sheet)
@@ -43,10 +45,10 @@ class ExampleMaker(ABC):
         data = self.recipe.hold_out(sheet, rows, reading.left_out | grouping.left_out | fitting.left_out)
         data.trained, data.held_out = ([fitted[one.line] for one in side] for side in (data.trained, data.held_out))
         held_lines = [one.line for one in data.held_out]
-        data, protection = self.redactor.protect(self.recipe, sheet, replace(data, sources=sources))
+        data, protection = self.redactor.protect(sheet, replace(data, sources=sources))
         if not self.recipe.protects_persons:
             # A session that chooses record-level privacy evaluates no chat model.
-            is_evaluated = not self.recipe.privacy or bool(self.recipe._spec.privacy)
+            is_evaluated = not self.recipe.privacy or bool(self.recipe.spec.privacy)
             data = without_trained_conversations(sheet, data, is_evaluated)
         self.warn(sheet, {line: one for line, one in rows.items() if line not in data.left_out}, held_lines)
         system = system_notes(rows.values()) if self.context.system else ()
@@ -69,7 +71,7 @@ class ExampleMaker(ABC):
 
     def fit(self, sheet: Sheet, rows: Rows) -> tuple[Rows, Report]:
         """Return the rows as the base can learn them, with the site's system message."""
-        self.recipe.encoded.clear()
+        self.encoding.cache.clear()
         contents = ((line, [example.messages, dict(example.cells)]) for line, example in rows.items())
         fitted, left_out, remarks = {}, slow_rows(self.context.mask_patterns, contents), Counter[str]()
         for line, example in rows.items():
@@ -101,15 +103,15 @@ class ExampleMaker(ABC):
         # Each answer has a prompt of its own, so encoding all of a long conversation would take quadratic time.
         ends, count = learned(messages), FIRST_ANSWERS
         while count < len(ends):
-            reason = self.recipe.length_problem(messages[: ends[count - 1] + 1])
+            reason = self.encoding.length_problem(messages[: ends[count - 1] + 1])
             if isinstance(reason, TooLong):
                 return TooLong(reason.length, reason.limit, is_partial=True)
             if reason:
                 return reason
             count *= 2
-        if (reason := self.recipe.length_problem(messages)) or not self.context.masks:
+        if (reason := self.encoding.length_problem(messages)) or not self.context.masks:
             return reason
-        return self.recipe.length_problem(self.redactor.stored(messages))
+        return self.encoding.length_problem(self.redactor.stored(Example.of(messages)).messages)
 
 
 def without_trained_conversations(sheet: Sheet, data: Examples, needs_held_out: bool) -> Examples:

@@ -20,7 +20,7 @@ from ..clipping import Descent, Unit, clipped_sum, trainable
 from ..privacy import frozen
 from ..warm_start import PUBLIC_RATE, REFERENCE_WIDTH, public_task, warm_start
 from .noise_rate import sgd_for_noise
-from .trainer import Chat
+from .trainer import ChatTrainer
 
 # The constants suit an adapter of this rank on SmolLM2-135M, whose weights have this RMS.
 REFERENCE_RMS, REFERENCE_RANK = 0.188, 8
@@ -39,20 +39,20 @@ def base_scale(net: Any) -> float:
     return math.sqrt(size * min(1, REFERENCE_WIDTH / width))
 
 
-class PrivateAdapterChat(Chat):
-    recipe_revision = Chat.recipe_revision
+class PrivateAdapterChat(ChatTrainer):
+    recipe_revision = ChatTrainer.recipe_revision
     # The learning rate is the standard deviation of the noise that a session leaves in a weight of B, before scaling.
     # A step passes each sampled row through the whole model, so a round has few of them.
     private_training = {"learning_rate": 0.04, "clip_norm": 1.0, "steps": 2}
 
-    def _learn_public(self, net: Any, examples: Examples) -> None:
+    def learn_public(self, net: Any, examples: Examples) -> None:
         warm_start(self, net, public_task(examples, PUBLIC_RATE * base_scale(net), MIN_PUBLIC_BATCH))
 
-    def _descent(self, net: Any, task: Task, mechanism: Mapping[str, Any]) -> Descent:
+    def descent(self, net: Any, task: Task, mechanism: Mapping[str, Any]) -> Descent:
         resting = [parameter for name, parameter in net.named_parameters() if ".lora_B." not in name]
 
         with frozen(resting):
-            weights, replay = trainable(net), self._begin_replays(net, is_isolated=True)
+            weights, replay = trainable(net), self.computation.begin_replays(net, is_isolated=True)
 
         def summed(units: Sequence[Unit]) -> list[Tensor]:
             with frozen(resting):

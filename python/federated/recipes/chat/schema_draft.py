@@ -6,7 +6,7 @@ import unicodedata
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
@@ -23,6 +23,9 @@ from ..._workload.declared import columns_found, input_texts, written
 from ..._workload.field_paths import Steps, is_frequent_key, path_of, walk
 from ..._workload.verbatim import COPIED_SHARE, SearchedText, is_copied
 from .redaction.trial import redacted
+
+if TYPE_CHECKING:
+    from .trainer import ChatTrainer
 
 MAX_DEPTH = 12
 TYPES = {dict: "object", list: "array", str: "string", bool: "boolean", int: "integer", float: "number"}
@@ -46,7 +49,7 @@ class SchemaOffer:
     fits_sample: bool
 
 
-def drafted_schema(recipe: Any, sheet: Sheet, task: Declaration, lines: Sequence[int]) -> SchemaOffer:
+def drafted_schema(recipe: ChatTrainer, sheet: Sheet, task: Declaration, lines: Sequence[int]) -> SchemaOffer:
     """Return a schema that the answers in these lines follow."""
     draft = SchemaDraft(task, shareable_values(recipe, sheet))
     schema = draft.schema(sampled_answers(sheet, task, lines, recipe.given["group"]))
@@ -86,7 +89,7 @@ def with_nulls(value: Any, depth: int = 0) -> Any:
     return normalised(value)
 
 
-def shareable_values(recipe: Any, sheet: Sheet) -> set[tuple[str, str]]:
+def shareable_values(recipe: ChatTrainer, sheet: Sheet) -> set[tuple[str, str]]:
     """Return the values that five persons have and that are no secret, each with its path. Redaction decides that."""
     with reading_test_set():
         examples = redacted(recipe, sheet)

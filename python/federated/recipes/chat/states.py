@@ -17,7 +17,7 @@ from ...errors import FederatedError
 from .correction import correction_of
 
 if TYPE_CHECKING:
-    from .trainer import Chat
+    from .trainer import ChatTrainer
 
 # The states may take this share of the RAM. A site with more rows computes some of them again in each round.
 CACHE_SHARE = 1 / 8
@@ -40,7 +40,7 @@ class AnswerStates(NamedTuple):
         return sum(tensor.nbytes for tensor in self)
 
 
-def final_states(recipe: Chat, net: Any, examples: Sequence[Any]) -> tuple[Tensor, Tensor, Tensor]:
+def final_states(recipe: ChatTrainer, net: Any, examples: Sequence[Any]) -> tuple[Tensor, Tensor, Tensor]:
     """Return the final state, the uncorrected logits and the label at each token of a micro-batch's answers."""
     with torch.no_grad(), correction_of(net).recording() as states:
         logits, labels = recipe.logits_and_labels(net, examples)
@@ -50,7 +50,7 @@ def final_states(recipe: Chat, net: Any, examples: Sequence[Any]) -> tuple[Tenso
     return torch.cat(states)[: len(labels)], logits, labels
 
 
-def answer_states(recipe: Chat, net: Any, example: Any) -> AnswerStates:
+def answer_states(recipe: ChatTrainer, net: Any, example: Any) -> AnswerStates:
     """Pass one conversation through the model.
 
     In a micro-batch, its rounding would depend on the others. A coordinator could choose weights that amplify this,
@@ -75,7 +75,7 @@ def frozen_digest(net: Any) -> bytes:
     return digest.digest()
 
 
-def tokens_digest(recipe: Chat, example: Any) -> bytes:
+def tokens_digest(recipe: ChatTrainer, example: Any) -> bytes:
     digest = hashlib.sha256()
     for ids, labels in recipe.sequences(example):
         digest.update(array("i", [len(ids), *ids, *labels]))
@@ -96,7 +96,7 @@ class StateCache:
             self.digest, self.nbytes = digest, 0
             self.entries.clear()
 
-    def states(self, recipe: Chat, net: Any, example: Any) -> AnswerStates:
+    def states(self, recipe: ChatTrainer, net: Any, example: Any) -> AnswerStates:
         if (key := tokens_digest(recipe, example)) in self.entries:
             self.entries.move_to_end(key)
             return self.entries[key]

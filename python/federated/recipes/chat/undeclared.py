@@ -47,7 +47,7 @@ class UndeclaredExampleMaker(ExampleMaker):
             raise FederatedError("with epsilon, documents need a workload with --group path, which protects each one")
 
         def is_too_long(text: str) -> bool:
-            self.recipe.encoded.clear()
+            self.encoding.cache.clear()
             return isinstance(self.encoding_problem([{"role": "text", "content": text}]), TooLong)
 
         def passages(texts: Sequence[str], groups: Sequence[Any]) -> tuple[list[Example], list[Any]]:
@@ -67,7 +67,7 @@ class UndeclaredExampleMaker(ExampleMaker):
         data.trained, data.groups = passages(data.trained, data.groups)
         data.held_out, data.held_out_groups = passages(data.held_out, data.held_out_groups)
         data = with_lines(data, [one.line for one in (*data.held_out, *data.trained)])
-        data, protection = self.redactor.protect(self.recipe, sheet, data)
+        data, protection = self.redactor.protect(sheet, data)
         note = f"The documents are learned as {sum(map(len, parts.values())):,} passages."
         return replace(data, notes=[note, *protection.notes])
 
@@ -97,8 +97,8 @@ class UndeclaredExampleMaker(ExampleMaker):
             sources = RowSources(conversation_key=stored_unit(sheet.layout))
         else:
             # A person includes their conversations, so nobody needs to settle those.
-            view = replace(sheet, notes=[], doubts=[]) if recipe._spec.privacy_unit == "person" else sheet
-            finder = ConversationFinder(view, rows, columns, unused, self.context, bool(recipe._spec.privacy))
+            view = replace(sheet, notes=[], doubts=[]) if recipe.spec.privacy_unit == "person" else sheet
+            finder = ConversationFinder(view, rows, columns, unused, self.context, bool(recipe.spec.privacy))
             rows, sources = finder.with_split_keys(), finder.sources()
         return with_persons(rows, recipe, sheet, columns), with_customers(sources, recipe, sheet, columns, unused)
 
@@ -122,7 +122,7 @@ class UndeclaredExampleMaker(ExampleMaker):
     def notes(self, sheet: Sheet, rows: Rows, remarks: Counter[str]) -> list[str]:
         reads_authors = self.redactor.drops_rare_phrases and sheet.answers.get("author") != "none"
         talks = [example.messages for example in rows.values()]
-        return list(notes_on(sheet, talks, self.recipe.encoder, remarks, reads_authors))
+        return list(notes_on(sheet, talks, self.encoding.encoder, remarks, reads_authors))
 
     def warn(self, sheet: Sheet, rows: Rows, held_lines: Sequence[int]) -> None:
         # A custom recipe may use further columns, and cannot declare a task.

@@ -16,9 +16,9 @@ from ..._read import Sheet
 from ..._read.parsing.classes import plain_class
 from ..._read.parsing.lists import label_list
 from ..metrics import YES, classification_report, multi_label_report
-from ..trainer import Recipe
 from ..sums import MAX_CURVES, Predictions
 from ..targets import label_losses
+from ..trainer import RecipeTrainer
 from .label_sets import annotation_notes, label_sets
 from .labels import LabelSchema, row_labels
 
@@ -26,23 +26,23 @@ from .labels import LabelSchema, row_labels
 type Example = tuple[Any, Any]
 
 
-class BaseClassifier(Recipe):
+class BaseClassifier(RecipeTrainer):
     """Predicts one label, or with the option `multi_label` any number of them."""
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         super().__init__(training)
         schema = LabelSchema(self.given)
         self.labels, self.class_names, self.positive = schema.lookup, schema.class_names, schema.positive
-        self._is_multi_label = schema.is_multi_label
-        if self._is_multi_label:
+        self.is_multi_label = schema.is_multi_label
+        if self.is_multi_label:
             # The loss is a mean over the labels, so an untrained model's gradients are smaller by this factor.
             clip_norm = self.private_training["clip_norm"] / (2 * math.sqrt(len(self.class_names)))
             vars(self)["private_training"] = {**self.private_training, "clip_norm": round(clip_norm, 2)}
 
     @property
-    def _has_sums(self) -> bool:
+    def has_sums(self) -> bool:
         # Only the curves say in how many rows a label is annotated.
-        return super()._has_sums and not (self._is_multi_label and len(self.class_names) > MAX_CURVES)
+        return super().has_sums and not (self.is_multi_label and len(self.class_names) > MAX_CURVES)
 
     @abstractmethod
     def logits(self, net: Any, examples: Sequence[Example]) -> Tensor:
@@ -51,7 +51,7 @@ class BaseClassifier(Recipe):
     def labelled(self, sheet: Sheet, inputs: Mapping[int, Any]) -> tuple[dict[int, Example], dict[int, str]]:
         """Pair the inputs with their labels. Return the examples by line, and the reason for each unlabelled line."""
         labels: Mapping[int, Any]
-        if self._is_multi_label:
+        if self.is_multi_label:
             group = self.group_column(sheet) or ""
             keys = {line: (inputs[line], plain_class(row.get(group))) for line, row in sheet.rows if line in inputs}
             labels, left_out = label_sets(sheet, self.class_names, None if self.privacy else keys)
@@ -65,14 +65,14 @@ class BaseClassifier(Recipe):
         return (given for given, _ in examples)
 
     def label_names(self, example: Example) -> list[str]:
-        if not self._is_multi_label:
+        if not self.is_multi_label:
             return [self.class_names[example[1]]]
         return [name for name, mark in zip(self.class_names, example[1], strict=True) if mark == YES]
 
     def label(self, example: Example) -> str:
         return label_list(self.label_names(example))
 
-    def _count_labels(self, examples: Sequence[Example]) -> Counter[str]:
+    def count_labels(self, examples: Sequence[Example]) -> Counter[str]:
         return Counter(name for example in examples for name in self.label_names(example))
 
     def truth(self, examples: Sequence[Example]) -> Tensor:
@@ -93,7 +93,7 @@ class BaseClassifier(Recipe):
         with torch.no_grad():
             return report_of(self.logits(net, examples), examples, self.class_names, self.positive)
 
-    def _predictions(self, net: Any, examples: Sequence[Example]) -> Predictions:
+    def predictions(self, net: Any, examples: Sequence[Example]) -> Predictions:
         return predictions_of(self.logits(net, examples), examples, self.positive)
 
 

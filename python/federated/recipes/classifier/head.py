@@ -158,7 +158,7 @@ class Head(nn.Module):
     def start(self) -> Start | None:
         """The start that the statistics imply. It is cached, because every task loads the same statistics again."""
         parts = list(self.statistics.buffers())
-        state = [number for part in parts for number in (part.data_ptr(), part._version)]
+        state = [number for part in parts for number in (part.data_ptr(), part._version)]  # noqa: SLF001
         if state != self.known[0]:
             start, values = self.known[1], torch.cat([part.flatten() for part in parts])
             if not are_identical(values, self._known_values):

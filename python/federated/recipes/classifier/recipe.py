@@ -5,7 +5,7 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Self
 
 import numpy as np
 import torch
@@ -13,11 +13,12 @@ from torch import Tensor
 
 from ..._bases.loading import from_files
 from ..._island.task import Task, declare_content, view_of
+from ..._read.split import Examples
 from ..._util.progress import tracked
 from ..._util.text import short_list
+from ..hooks import Statistic
 from ..loop import is_exact_mean, micro_batches, round_seed, within_memory
 from ..persons import person_numbers
-from ..trainer import Examples, Recipe, Statistic
 from ..targets import label_losses
 from .base import BaseClassifier, Example
 from .calibration import CountedStatistics, LabelSetStatistics
@@ -57,17 +58,17 @@ class Classifier(BaseClassifier):
     def is_rowwise(self) -> bool:
         return bool(self.is_frozen)
 
-    def _with_privacy(self) -> Recipe:
-        own = super()._with_privacy()
+    def with_privacy(self) -> Self:
+        own = super().with_privacy()
         # These were computed in padded batches, so other rows may have changed them.
-        vars(own)["embeddings"] = {}
+        own.embeddings = {}
         return own
 
     @property
     def statistics(self) -> type[Statistics]:
-        if self._is_multi_label:
+        if self.is_multi_label:
             return LabelSetStatistics
-        return Statistics if self._spec.descriptor.has_uncalibrated_start else CountedStatistics
+        return Statistics if self.spec.descriptor.has_uncalibrated_start else CountedStatistics
 
     @abstractmethod
     def network(self, for_export: bool) -> Network:
@@ -92,7 +93,7 @@ class Classifier(BaseClassifier):
         config = from_files(AutoConfig, self.folder)
         config.id2label = dict(enumerate(self.class_names))
         config.label2id = {name: index for index, name in config.id2label.items()}
-        config.problem_type = f"{'multi' if self._is_multi_label else 'single'}_label_classification"
+        config.problem_type = f"{'multi' if self.is_multi_label else 'single'}_label_classification"
         return config
 
     def save_embeddings(self, embeddings: Mapping[Any, Tensor]) -> None:
@@ -170,7 +171,7 @@ class Classifier(BaseClassifier):
         if not (net.head.is_untrained and can_sum(task)):
             return super().train(net, task)
         examples = task.data.trained
-        shared = self._shared_labels(task.data, 1 if self._site_context.is_tuning else MIN_PERSONS)
+        shared = self._shared_labels(task.data, 1 if self.site_context.is_tuning else MIN_PERSONS)
         if not len(shared.rows):
             return super().train(net, task)
         self.prepare(net, examples)
@@ -189,7 +190,7 @@ class Classifier(BaseClassifier):
         labels = np.array([label for _, label in data.trained], int)
         return shared_labels(labels, person_numbers(data.groups, len(data)), min_persons)
 
-    def _disclosures(self, examples: Examples) -> Iterator[str]:
+    def disclosures(self, examples: Examples) -> Iterator[str]:
         # The screen already lists the statistics among the things that are sent.
         return (note for note in self.notes_on_statistics(examples) if note is not STATISTICS_NOTE)
 

@@ -23,7 +23,7 @@ def check_encoder(classifier: Any, rank: int) -> None:
         raise FederatedError(f"a {kind} model does not end in one linear classifier; choose another base model")
     if (channels := getattr(classifier.config, "num_channels", 3)) != 3:
         raise FederatedError(f"the base model must take 3 colour channels, but takes {channels}; choose another one")
-    has_batch_norm = any(isinstance(part, nn.modules.batchnorm._BatchNorm) for part in classifier.modules())
+    has_batch_norm = any(isinstance(part, nn.modules.batchnorm._BatchNorm) for part in classifier.modules())  # noqa: SLF001
     if rank and (has_batch_norm or len(linear_layers(classifier)) < 2):
         raise FederatedError(f'option "rank" must be 0 for a {kind} model, because LoRA is only for transformers')
 

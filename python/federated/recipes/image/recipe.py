@@ -25,6 +25,7 @@ from ..._read.images.intensity import RANGE_OPTIONS, Scale, parse_range
 from ..._read.images.pixels import Unusable
 from ..._read.images.sheet import COLUMNS, PATIENT_COLUMNS, ImageSheet, Picture, list_images, scan
 from ..._read.sheet import GROUP, WARNING, FileLine
+from ..._read.split import Examples
 from ..._read.summary import NAMED_FILES
 from ..._util.text import one_line, print_wrapped
 from ..._workload.training import TrainingSpec
@@ -32,7 +33,6 @@ from ...errors import FederatedError
 from ..classifier import Classifier, Network
 from ..classifier.centring import CentredHead
 from ..classifier.head import LOGIT_SCALE, Head
-from ..trainer import Examples
 from .contact_sheet import as_seen, contact_sheet
 from .encoder import check_encoder, embedding_norm, is_last_layer
 from .labels import add_dicom_patients, check_layout, duplicate_notes, label_notes, with_merged_patients
@@ -69,7 +69,7 @@ class ImageClassifier(Classifier):
         super().__init__(training)
         if type(scale := self.given["scale"]) not in (int, float) or not 0 <= scale < math.inf:
             raise FederatedError(f'option "scale" is {scale!r:.80}, but must be a positive number')
-        self.pixel_scale = pixel_scale(self._spec)
+        self.pixel_scale = pixel_scale(self.spec)
 
     def resolved_options(self) -> dict[str, Any]:
         return {"scale": self.scale}
@@ -95,7 +95,7 @@ class ImageClassifier(Classifier):
 
     def network(self, for_export: bool) -> Network:
         usual = partial(Head, max_shrinkage=MAX_SHRINKAGE, statistics=self.statistics)
-        head = CentredHead if self._spec.privacy else usual
+        head = CentredHead if self.spec.privacy else usual
         return Network(self.load_classifier(for_export), 0.0, self.scale, ["classifier"], head, self.given["rank"])
 
     def read_data(self, path: Path, answers: Mapping[str, str]) -> Sheet:
@@ -110,7 +110,7 @@ class ImageClassifier(Classifier):
         assert isinstance(sheet, ImageSheet)
         found, left_out = self.labelled(sheet, sheet.pictures)
         labels = {line: label for line, (_, label) in found.items()}
-        notes = [] if self._is_multi_label else list(label_notes(sheet, labels, self.class_names))
+        notes = [] if self.is_multi_label else list(label_notes(sheet, labels, self.class_names))
         notes += duplicate_notes(found.values())
         if self.privacy and not self.protects_persons:
             # Each copy would add to the image's epsilon. One with another label or patient must not replace it.

@@ -77,9 +77,9 @@ class Design(Schema):
 
         net = torch.nn.Module()
         net.register_buffer(TENSOR, torch.from_numpy(empty_tensor(len(self.terms))))
-        if self._spec.is_adjusted:
+        if self.spec.is_adjusted:
             # register_buffer() refuses a name with dots.
-            net._buffers[ADJUSTED] = torch.from_numpy(empty_tensor(len(self.terms)))
+            net._buffers[ADJUSTED] = torch.from_numpy(empty_tensor(len(self.terms)))  # noqa: SLF001
         return net
 
     def checked_family(self) -> str:

@@ -13,17 +13,17 @@ from ..._read import Sheet
 from ..._read.cells import Array
 from ..._read.formats.totals import TOTALS, total_rows
 from ..._read.sheet import WARNING, text_of_cell
-from ..._read.split import fold_of, require_enough
+from ..._read.split import Examples, fold_of, require_enough
 from ..._read.summary import by_cause
 from ..._util.notes import briefly
 from ...errors import FederatedError
 from ..metrics import classification_report, regression_metrics
 from ..protocol import ExactFit
-from ..trainer import Examples, Recipe
 from ..sums import Predictions
 from ..table.columns import as_list
 from ..table.encoded import EncodedColumn
 from ..table.rows import OneHot, Rows, group_hashes, row_hashes
+from ..trainer import RecipeTrainer
 from .design import Design
 from .families import Sample, concordance, derivatives
 from .pitfalls import uneven_loss
@@ -32,7 +32,7 @@ from .small_cells import CellBounds
 from .state import TENSOR
 
 
-class Regression(Design, Recipe, ExactFit):
+class Regression(Design, RecipeTrainer, ExactFit):
     """Fits all complete rows by Newton's method, with one step in each round."""
 
     options: ClassVar[Mapping[str, Any]] = {
@@ -51,11 +51,15 @@ class Regression(Design, Recipe, ExactFit):
         return {key: as_list(value) if key == "columns" else value for key, value in options.items() if key != "design"}
 
     def __init__(self, training: Mapping[str, Any]) -> None:
-        Recipe.__init__(self, training)
+        RecipeTrainer.__init__(self, training)
         self._set_columns()
         self.row_columns = [*self.input_columns, *self.outcomes]
         if self.given["design"] not in ({}, self.description()):
             raise FederatedError("the columns or options of a regression cannot be edited; create a new workload")
+
+    @property
+    def model_columns(self) -> Sequence[str]:
+        return [*self.inputs, self.target]
 
     def resolved_options(self) -> dict[str, Any]:
         return {"family": self.family, "design": self.description()}
@@ -87,7 +91,7 @@ class Regression(Design, Recipe, ExactFit):
         if refusal := self.bounds(persons).refusal(matrix, persons, "fewer columns or classes"):
             raise FederatedError(refusal)
 
-    def _restricted(self, sheet: Sheet, examples: Examples) -> Examples:
+    def restricted(self, sheet: Sheet, examples: Examples) -> Examples:
         assert isinstance(examples.trained, Rows)
         self.refuse_small_cells(examples.trained.matrix, examples.groups)
         return examples
@@ -115,9 +119,9 @@ class Regression(Design, Recipe, ExactFit):
 
     def bounds(self, groups: Sequence[int]) -> CellBounds:
         unit = "persons" if self.given["group"] or len(set(groups)) < len(groups) else "rows"
-        return CellBounds(self.row_columns, len(self.terms), *self._site_context.small_cells, unit)
+        return CellBounds(self.row_columns, len(self.terms), *self.site_context.small_cells, unit)
 
-    def _fold_refusal(self, examples: Examples, folds: int) -> str | None:
+    def fold_refusal(self, examples: Examples, folds: int) -> str | None:
         if self._passed_folds and self._passed_folds[0] is examples and self._passed_folds[1] == folds:
             return None
         bounds = self.bounds(examples.groups)
@@ -132,12 +136,12 @@ class Regression(Design, Recipe, ExactFit):
         self._passed_folds = examples, folds
         return None
 
-    def _disclosures(self, examples: Examples) -> Iterator[str]:
+    def disclosures(self, examples: Examples) -> Iterator[str]:
         yield "All sites see the summed Hessian. Without secure aggregation, the coordinator also sees yours."
         yield briefly(
             "The difference of two fits, with and without your site or some of its rows, reveals that part's Hessian."
         )
-        (per_class, per_term), unit = self._site_context.small_cells, "persons" if self.given["group"] else "rows"
+        (per_class, per_term), unit = self.site_context.small_cells, "persons" if self.given["group"] else "rows"
         yield briefly(
             f"You decline if a class occurs in fewer than {per_class} {unit} (--min-class-rows), or if you have fewer"
             f" than {per_term} rows for each term (--min-rows-per-term). A pair of classes can still be rarer."
@@ -156,7 +160,7 @@ class Regression(Design, Recipe, ExactFit):
         cells = [f"{c.name} {c.decoded(part.tolist())}" for c, part in zip(self.row_columns, parts, strict=True)]
         return f"{', '.join(cells[: len(self.inputs)])}  →  {', '.join(cells[len(self.inputs) :])}"
 
-    def _count_labels(self, examples: Any) -> Counter[str]:
+    def count_labels(self, examples: Any) -> Counter[str]:
         classes = enumerate(self.target_column.values)
         return +Counter({text_of_cell(value): int((examples.matrix[:, -1] == index).sum()) for index, value in classes})
 
@@ -166,15 +170,15 @@ class Regression(Design, Recipe, ExactFit):
         is_last = task.round >= view.total_rounds
         turn = SiteRound(self, task.data, view.host_id, task.round <= 1, is_last)
         # Validation uses only the pooled model.
-        turn.consents = self._site_context.adjusts and not view.is_validation
-        turn.needs_crowd, turn.min_cell = self._site_context.needs_crowd, self._site_context.small_cells[0]
+        turn.consents = self.site_context.adjusts and not view.is_validation
+        turn.needs_crowd, turn.min_cell = self.site_context.needs_crowd, self.site_context.small_cells[0]
         if (loss := turn.run({name: tensor.numpy() for name, tensor in net.named_buffers()})) is not None:
             task.log(loss=loss)
         for content, smallest_cell in turn.contents.items():
             declare_content(task, content, smallest_cell)
 
     @property
-    def _has_sums(self) -> bool:
+    def has_sums(self) -> bool:
         return self.family != "cox"
 
     def metric_bounds(self) -> dict[str, float]:
@@ -184,7 +188,7 @@ class Regression(Design, Recipe, ExactFit):
     def predict(self, net: Any, rows: Array) -> Array:
         return self.formula({TENSOR: net.get_buffer(TENSOR).numpy()})(rows[:, : len(self.inputs)])
 
-    def _predictions(self, net: Any, examples: Any) -> Predictions:
+    def predictions(self, net: Any, examples: Any) -> Predictions:
         predicted, truth, target = self.predict(net, examples.matrix), examples.matrix[:, -1], self.target_column
         if self.class_names:
             labels = truth.astype(int)
@@ -200,7 +204,7 @@ class Regression(Design, Recipe, ExactFit):
             risks, outcome = np.log(self.predict(net, examples.matrix)), self.outcome(examples.matrix)
             loss = derivatives("cox", Sample(risks[:, None], *outcome), np.ones(1)).loss / len(examples)
             return {"examples": len(examples), "metrics": {"loss": loss, "concordance": concordance(risks, *outcome)}}
-        losses, predicted, actual, *_ = self._predictions(net, examples)
+        losses, predicted, actual, *_ = self.predictions(net, examples)
         if self.class_names:
             return classification_report(float(losses.mean()), predicted, actual, self.class_names, self.positive)
         return {"examples": len(examples), "metrics": {"loss": losses.mean(), **regression_metrics(predicted, actual)}}

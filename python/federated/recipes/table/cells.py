@@ -20,7 +20,7 @@ from ..._read.parsing.durations import are_durations, in_unit, unit_of
 from ..._read.parsing.mapping import site_mapping
 from ..._read.parsing.numbers import CURRENCY, currency_of, decimal_sign, is_missing, is_number, limit_of, number
 from ..._read.parsing.units import known_unit, unit_in_name
-from ..._read.sheet import PERCENT, Percent, confirming_option, text_of_cell, yes_or_no
+from ..._read.sheet import PERCENT, Percent, confirming_option, stored_table, text_of_cell, yes_or_no
 from ..._util.progress import tracked
 from ..._util.text import one_line, shell_words
 from ...errors import FederatedError
@@ -107,7 +107,7 @@ def read_cells(sheet: Sheet, columns: Sequence[Column], clamps: bool, is_trainin
     date_order = first_part(sheet, [places[column.name] for column in columns if column.is_date])
     encoded = {
         column.name: ColumnReader(sheet, column, decimal, date_order, clamps).read(sheet.cells(places[column.name]))
-        for column in (tracked(columns, "encoding") if sheet._stored else columns)
+        for column in (tracked(columns, "encoding") if stored_table(sheet) else columns)
     }
     if is_training:
         sheet.losses = losses_of(encoded, sheet.row_count)

@@ -17,11 +17,12 @@ from ..._read import Sheet
 from ..._read.hashes import mixed
 from ..._read.split import Examples, require_enough
 from ..._util.statistics import Array
+from ..hooks import Statistic
 from ..loop import is_exact_mean
 from ..metrics import classification_report, regression_metrics
-from ..protocol import Statistic, TableRecipe
-from ..trainer import Recipe, group_note
+from ..protocol import TableRecipe
 from ..sums import Predictions
+from ..trainer import RecipeTrainer, group_note
 from . import calibration
 from .columns import as_list
 from .encoded import EncodedColumn, notes_on
@@ -41,7 +42,7 @@ MIN_CALIBRATED_ROUNDS = 3
 type Example = tuple[list[float], list[float]]
 
 
-class Tabular(TableSchema, Recipe, TableRecipe):
+class Tabular(TableSchema, RecipeTrainer, TableRecipe):
     """A small network, or with `hidden` 0 a linear model. Ranges scale the columns, so no site tells its own."""
 
     recipe_revision = 3
@@ -68,13 +69,17 @@ class Tabular(TableSchema, Recipe, TableRecipe):
         return {name: as_list(value) if name == "columns" else value for name, value in options.items()}
 
     def __init__(self, training: Mapping[str, Any]) -> None:
-        Recipe.__init__(self, training)
+        RecipeTrainer.__init__(self, training)
         self._set_columns()
         self.one_hot = OneHot([*self.input_columns, self.target_column])
 
     @property
     def is_rowwise(self) -> bool:
         return True
+
+    @property
+    def model_columns(self) -> Sequence[str]:
+        return [*self.inputs, self.target]
 
     def metric_bounds(self) -> dict[str, float]:
         if self.class_names:
@@ -102,9 +107,9 @@ class Tabular(TableSchema, Recipe, TableRecipe):
             "calibration",
         )
 
-    def _frozen_under_noise(self, net: Any) -> Iterable[torch.Tensor]:
+    def frozen_under_noise(self, net: Any) -> Iterable[torch.Tensor]:
         # A workload with an epsilon has a hidden layer only if its creator asked for one.
-        if self._spec.privacy or not isinstance(net, TabularNetwork) or net.hidden is None or net.output is None:
+        if self.spec.privacy or not isinstance(net, TabularNetwork) or net.hidden is None or net.output is None:
             return ()
         return [*net.hidden.parameters(), *net.output.parameters()]
 
@@ -159,9 +164,9 @@ class Tabular(TableSchema, Recipe, TableRecipe):
     def label(self, example: Example) -> str | None:
         return self.target_column.decoded(example[1]) if self.class_names else None
 
-    def _count_labels(self, examples: Sequence[Any]) -> Counter[str]:
+    def count_labels(self, examples: Sequence[Any]) -> Counter[str]:
         if not isinstance(examples, Rows) or not self.class_names:
-            return super()._count_labels(examples) if self.class_names else Counter()
+            return super().count_labels(examples) if self.class_names else Counter()
         counts = np.bincount(examples.matrix[:, -1].astype(int)).tolist()
         return +Counter(dict(zip(self.class_names, counts, strict=False)))
 
@@ -200,7 +205,7 @@ class Tabular(TableSchema, Recipe, TableRecipe):
         predictions: Array = target.unscaled(outputs[:, 0]).numpy().clip(target.low, target.high)
         return predictions
 
-    def _scaled_config(self, config: Mapping[str, Any], examples: int, given: Collection[str] = ()) -> dict[str, Any]:
+    def scaled_config(self, config: Mapping[str, Any], examples: int, given: Collection[str] = ()) -> dict[str, Any]:
         if self.privacy or "local_steps" in config:
             return dict(config)
         epochs, size = config["local_epochs"], config["batch_size"]
@@ -215,7 +220,7 @@ class Tabular(TableSchema, Recipe, TableRecipe):
         # A local task has no document, and its config is already scaled.
         given = view_of(task).document.get("given_keys")
         if given is not None:
-            task.config = self._scaled_config(task.config, len(task.data.trained), given)
+            task.config = self.scaled_config(task.config, len(task.data.trained), given)
         threads = torch.get_num_threads()
         if sum(parameter.numel() for parameter in net.parameters()) < SMALL_NETWORK:
             torch.set_num_threads(1)
@@ -232,14 +237,14 @@ class Tabular(TableSchema, Recipe, TableRecipe):
         starts = range(0, len(examples), self.micro_batch_tokens)
         return (self.tensors_of(examples[start : start + self.micro_batch_tokens]) for start in starts)
 
-    def _count_missing(self, examples: Sequence[Example]) -> Counter[str]:
+    def count_missing(self, examples: Sequence[Example]) -> Counter[str]:
         starts = np.cumsum([0, *(column.width for column in self.input_columns[:-1])])
         counts = np.zeros(len(starts), int)
         for inputs, _ in self.tensor_batches(examples):
             counts += np.isnan(inputs.cpu().numpy()[:, starts]).sum(0)
         return +Counter(dict(zip(self.inputs, counts.tolist(), strict=True)))
 
-    def _predictions(self, net: Any, examples: Sequence[Example]) -> Predictions:
+    def predictions(self, net: Any, examples: Sequence[Example]) -> Predictions:
         with torch.no_grad():
             results = [(net(inputs).cpu(), truth.cpu()) for inputs, truth in self.tensor_batches(examples)]
         outputs, truth = map(torch.cat, zip(*results, strict=True))
@@ -252,7 +257,7 @@ class Tabular(TableSchema, Recipe, TableRecipe):
 
     def report(self, net: Any, examples: Sequence[Example]) -> dict[str, Any]:
         """Return the metrics on these examples, and a classifier's confusion matrix."""
-        found = self._predictions(net, examples)
+        found = self.predictions(net, examples)
         loss = float(found.losses.mean())
         if self.class_names:
             return classification_report(loss, found.predicted, found.actual, self.class_names, self.positive)

@@ -34,8 +34,8 @@ class Schema:
     is_tolerant = True
 
     def __init__(self, training: Mapping[str, Any]) -> None:
-        self._spec = TrainingSpec.parse(training)
-        self.given: dict[str, Any] = {"columns": None, "target": None, **self._spec.options}
+        self.spec = TrainingSpec.parse(training)
+        self.given: dict[str, Any] = {"columns": None, "target": None, **self.spec.options}
         self._set_columns()
 
     def _set_columns(self) -> None:
@@ -164,7 +164,7 @@ class TableSchema(Schema):
     def build(self) -> nn.Module:
         from .network import Calibration
 
-        net, spec = super().build(), self._spec
+        net, spec = super().build(), self.spec
         if spec.privacy and not spec.is_custom and self.given.get("calibrate") and len(self.class_names) == 2:
             net.calibration = Calibration()
         return net

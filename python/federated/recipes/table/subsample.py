@@ -12,6 +12,7 @@ from ..._read import Sheet
 from ..._read.cells import Array, Cells
 from ..._read.column_names import hints_of
 from ..._read.parsing.numbers import is_number, number
+from ..._read.sheet import store_table, stored_table
 from .sample import ENOUGH_PEOPLE, MOST_CLASSES, MOST_CODES
 
 # A draft examines about this many cells, within the limits on rows.
@@ -24,7 +25,7 @@ EXTREMES = 4
 
 def subsample(sheet: Sheet, target: str) -> set[int]:
     """Keep a random part of a large sheet, and the rows with extreme or rare values. Return the lines of the latter."""
-    size, table = min(max(CELLS // len(sheet.columns), MIN_ROWS), MAX_ROWS), sheet._stored
+    size, table = min(max(CELLS // len(sheet.columns), MIN_ROWS), MAX_ROWS), stored_table(sheet)
     if table is None or sheet.row_count <= size:
         return set()
     random = np.random.default_rng(0)
@@ -41,7 +42,7 @@ def subsample(sheet: Sheet, target: str) -> set[int]:
         f"The draft examines {is_kept.sum():,} of {sheet.row_count:,} rows: a random part, and those with extreme"
         " values or rare classes."
     )
-    sheet._store(table.filtered(is_kept))
+    store_table(sheet, table.filtered(is_kept))
     return set(table.lines[is_kept & ~is_typical].tolist())
 
 

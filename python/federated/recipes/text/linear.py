@@ -10,13 +10,13 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
+from ..._read.split import Examples
 from ..._util.statistics import Array
 from ...errors import FederatedError
 from ..classifier.base import Example
 from ..classifier.head import BIAS_INPUT
 from ..clipping import ROWS_AT_ONCE
 from ..loop import batches
-from ..trainer import Examples
 from ..warm_start import WarmStartTask, warm_start
 from .ngrams import BUCKETS, hashed_ngrams, words_of
 from .rare_words import Vocabulary
@@ -106,12 +106,12 @@ class NgramClassifier(TextRecipe):
     def gain(self) -> float:
         """Make a step move each label's log odds equally far, whatever the number of labels."""
         labels = len(self.class_names)
-        return math.sqrt(labels if self._is_multi_label else 1 - 1 / labels)
+        return math.sqrt(labels if self.is_multi_label else 1 - 1 / labels)
 
     def build(self) -> nn.Module:
-        return NgramNetwork(len(self.class_names), LOGIT_SCALE * self.gain, bool(self._spec.privacy)).to(self.device)
+        return NgramNetwork(len(self.class_names), LOGIT_SCALE * self.gain, bool(self.spec.privacy)).to(self.device)
 
-    def _learn_public(self, net: Any, examples: Examples) -> None:
+    def learn_public(self, net: Any, examples: Examples) -> None:
         size = self.config["batch_size"]
         # In a batch that is not full, each example would otherwise take a larger step.
         rate = self.config["learning_rate"] * min(1, len(examples) / size)

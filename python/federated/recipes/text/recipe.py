@@ -12,12 +12,12 @@ from torch import Tensor
 from ..._bases import load, load_tokenizer
 from ..._bases.layers import ALL_LINEAR, adapter_shapes, linear_layers, load_config, matching, skeleton
 from ..._bases.sizes import size_notes
+from ..._read.split import Examples
 from ...errors import FederatedError
 from ..classifier import Classifier, Network
 from ..classifier.head import Head, PlainHead
 from ..classifier.public_head import PublicHead, PublicPlainHead
 from ..lora import resolve_targets
-from ..trainer import Examples
 from .encoder import added_modules, added_patterns, is_added, own_pooling, pass_embedding, set_pooling
 from .rare_words import Vocabulary
 from .texts import MAX_LENGTH, TextRecipe, length_note
@@ -47,7 +47,7 @@ class TextClassifier(TextRecipe, Classifier):
         if self.given["pooling"] not in ("", "mean", "cls"):
             raise FederatedError(f'option "pooling" is {self.given["pooling"]!r:.80}, but must be mean or cls')
         self.lengths: dict[str, int] = {}
-        if self._spec.public_examples:
+        if self.spec.public_examples:
             clip_norm = PUBLIC_CLIP_SHARE * self.private_training["clip_norm"]
             vars(self)["private_training"] = {"learning_rate": PUBLIC_RATE, "clip_norm": clip_norm}
 
@@ -78,16 +78,16 @@ class TextClassifier(TextRecipe, Classifier):
 
     @property
     def _targets(self) -> list[str]:
-        stored = (self._spec.adapter or {}).get("target_modules", [ALL_LINEAR])
+        stored = (self.spec.adapter or {}).get("target_modules", [ALL_LINEAR])
         return ["*"] if stored == [ALL_LINEAR] else stored
 
-    def _resolved_adapter(self) -> dict[str, Any] | None:
+    def resolved_adapter(self) -> dict[str, Any] | None:
         if not self.given["rank"]:
             return None
         net, layers = self._skeleton()
         return {"target_modules": resolve_targets(net, layers, self.given.get("target_modules", ""), layers)}
 
-    def _creation_notes(self) -> Iterator[str]:
+    def creation_notes(self) -> Iterator[str]:
         if self.given["rank"]:
             net, layers = self._skeleton()
             shapes = adapter_shapes(net, matching(layers, self._targets), self.given["rank"])
@@ -95,8 +95,8 @@ class TextClassifier(TextRecipe, Classifier):
             yield from size_notes(net, trained, self.given["max_length"], self.given["load_in_4bit"])
             yield "The classifier's head adds to the update."
 
-    def _trial_examples(self) -> Sequence[Any]:
-        label = (0,) * len(self.class_names) if self._is_multi_label else 0
+    def trial_examples(self) -> Sequence[Any]:
+        label = (0,) * len(self.class_names) if self.is_multi_label else 0
         return [("Where is my parcel?", label), ("Thanks.", label)]
 
     @cached_property
@@ -138,12 +138,12 @@ class TextClassifier(TextRecipe, Classifier):
         kind = AutoModelForSequenceClassification
         classifier = load(kind, self.folder, **options) if for_export else self.load_base(kind, True, **options)
         offset, scale = pass_embedding(classifier, mean_layer)
-        private, ordinary = (PublicPlainHead, PublicHead) if self._spec.public_examples else (PlainHead, Head)
-        head = private if self._spec.privacy else partial(ordinary, statistics=self.statistics)
+        private, ordinary = (PublicPlainHead, PublicHead) if self.spec.public_examples else (PlainHead, Head)
+        head = private if self.spec.privacy else partial(ordinary, statistics=self.statistics)
         added = added_modules(classifier, mean_layer)
         return Network(classifier, offset, scale, added, head, self.given["rank"], self._targets)
 
-    def _learn_public(self, net: Any, examples: Examples) -> None:
+    def learn_public(self, net: Any, examples: Examples) -> None:
         with torch.no_grad():
             embeddings = self.embed(net.eval(), examples.trained)
             net.head.public.fit(embeddings, self.truth(examples.trained), net.head.has_bias)

@@ -17,6 +17,7 @@ from ..._read.parsing.classes import LABEL_COLUMNS, class_name
 from ..._read.parsing.numbers import is_missing
 from ..._read.person_columns import drafted_group_note, person_column
 from ..._read.sheet import text_of_cell
+from ..._read.split import Examples
 from ..._read.summary import by_cause
 from ..._read.text_files import CONTENT, TEXT_COLUMNS, has_file_names, is_folder, read_texts, without_copies
 from ..._util.text import shell_words
@@ -25,7 +26,6 @@ from ..classifier.base import BaseClassifier, Example
 from ..classifier.sample import LabelDraft, draft_labels
 from ..loop import batches
 from ..persons import person_numbers
-from ..trainer import Examples
 from .rare_words import Vocabulary
 
 COLUMNS = (*TEXT_COLUMNS, *LABEL_COLUMNS)
@@ -65,7 +65,7 @@ class TextRecipe(BaseClassifier):
     @property
     def _drops_rare_words(self) -> bool:
         # A custom recipe may have other examples, or train on them in its own way.
-        return self._site_context.drops_rare_words and self.is_built_in
+        return self.site_context.drops_rare_words and self.is_built_in
 
     def _redaction(self, data: Examples) -> RedactedTexts:
         """Count the persons in these very examples, which can be a fold or another part of the site's rows."""
@@ -89,13 +89,13 @@ class TextRecipe(BaseClassifier):
         finally:
             task.data = data
 
-    def _read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
+    def read_rows(self, path: Path, answers: Mapping[str, str]) -> Sheet:
         return read_labelled(path, self.columns, answers, self.cache_file)
 
     def examples(self, sheet: Sheet) -> Examples:
         texts, empty = texts_of(sheet)
         found, left_out = self.labelled(sheet, texts)
-        sheet.warn(conflict_warning(found, self._is_multi_label))
+        sheet.warn(conflict_warning(found, self.is_multi_label))
         examples = self.hold_out(sheet, found, left_out | empty)
         inputs, self._last_redaction = {text for text, _ in found.values()}, None
         examples.notes = list(filter(None, self.notes(examples)))
@@ -106,10 +106,10 @@ class TextRecipe(BaseClassifier):
         self.retain(inputs)
         return examples
 
-    def _answer_texts(self, example: Example) -> list[str]:
+    def answer_texts(self, example: Example) -> list[str]:
         return self.label_names(example)
 
-    def _identifiers(self, example: Example, detector: Detector) -> dict[str, str]:
+    def identifiers(self, example: Example, detector: Detector) -> dict[str, str]:
         return {example[0][start:end]: kind for start, end, kind in detector.spans(example[0], "")}
 
     def _shown(self, text: str, vocabulary: Vocabulary) -> str:

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import cycle, islice
 from random import Random
-from typing import Any
+from typing import TYPE_CHECKING
 
 from ...._bases.loss_mask import IGNORED, Tokens
 from ...._protect.free_text.names import WORDS
@@ -26,6 +26,9 @@ from ...._read.conversations.units import PERSON, person_answer
 from ...._read.example import Example
 from ...._read.split import Examples
 from .trial import redacted
+
+if TYPE_CHECKING:
+    from ..trainer import ChatTrainer
 
 # A guess is costly if the answers, or one of their fields, lose this share.
 COSTLY_SHARE = 0.25
@@ -46,11 +49,11 @@ class LearnedWords:
     rows: int
 
     @classmethod
-    def of(cls, recipe: Any, examples: Examples) -> LearnedWords:
+    def of(cls, recipe: ChatTrainer, examples: Examples) -> LearnedWords:
         counts, draws = defaultdict[str, Counter[str]](Counter), min(SAMPLE, MAX_REPEATS * len(examples))
-        (speller, _), has_fields = readers_of(recipe.encoder), recipe._spec.declaration is not None
+        (speller, _), has_fields = readers_of(recipe.encoding.encoder), recipe.spec.declaration is not None
         for seed, talk in enumerate(islice(cycle(examples.trained), draws)):
-            views = recipe._redactor.redrawn(recipe, talk, Random(seed))
+            views = recipe.redactor.redrawn(talk, Random(seed))
             sequences = [tokens for view in views for tokens in certain_tokens(view, talk.protection)]
             for key, word in {one for tokens in sequences for one in learned_words(speller, tokens, has_fields)}:
                 counts[key][word] += 1
@@ -90,7 +93,7 @@ def learned_words(speller: Speller, tokens: Tokens, has_fields: bool) -> Iterato
             yield keys[before - 1]["name"], word[0].casefold()
 
 
-def costly_guesses(recipe: Any, sheet: Sheet, examples: Examples) -> tuple[Sequence[str], float]:
+def costly_guesses(recipe: ChatTrainer, sheet: Sheet, examples: Examples) -> tuple[Sequence[str], float]:
     """Return the guessed columns that cost much of the answers, if there are any, and the share that they cost."""
     guessed = examples.sources.guessed_persons
     others = [name for name in examples.sources.inferred_persons if name not in guessed]

@@ -18,7 +18,6 @@ from ...._protect.masking import masked, masking_notes
 from ...._protect.protection import ExampleProtection, Masking, sparing_codes
 from ...._protect.public import PublicAnswers
 from ...._read import Sheet
-from ...._read.conversations.messages import Message
 from ...._read.example import Example, Report
 from ...._read.sheet import GROUP
 from ...._read.split import Examples
@@ -34,14 +33,10 @@ class Redactor:
     """
 
     def __init__(
-        self,
-        context: SiteContext,
-        is_private: bool = False,
-        hidden: Iterable[str] = (),
-        public_answers: Iterable[str] = (),
+        self, encoding: ChatEncoding, context: SiteContext, is_private: bool = False, hidden: Iterable[str] = ()
     ) -> None:
-        self.public = PublicAnswers(public_answers)
-        self.context, self.is_private = context, is_private
+        self.public = PublicAnswers(context.public_answers)
+        self.encoding, self.context, self.is_private = encoding, context, is_private
         self.detector = Detector(context.mask_patterns, context.keep, is_sparing=context.redacts)
         self.hide(hidden)
 
@@ -54,22 +49,27 @@ class Redactor:
         """Under record-level privacy the rule is off for updates, because it depends on other rows."""
         return self.context.redacts and (self.context.redacts_tuning if self.context.is_tuning else not self.is_private)
 
-    def detector_for(self, talk: Sequence[Message]) -> Detector:
-        return sparing_codes(self.detector, talk, self.hidden) if isinstance(talk, Example) else self.detector
+    def detector_for(self, talk: Example) -> Detector:
+        return sparing_codes(self.detector, talk, self.hidden)
 
-    def stored(self, talk: Sequence[Message]) -> Example:
+    def stored(self, talk: Example) -> Example:
         """Mask with fixed surrogates, so that the evaluations of different rounds can be compared."""
         return masked(talk, self.detector, Random(0), public=self.public)
 
-    def protect(self, recipe: ChatEncoding, sheet: Sheet, data: Examples) -> tuple[Examples, Report]:
+    def protect(self, sheet: Sheet, data: Examples) -> tuple[Examples, Report]:
         """Return the examples as the site stores them, and the consent screen's lines on their protection."""
         if not self.context.masks:
             talks = (*data.trained, *data.held_out)
-            return data, Report(notes=[*masking_notes(talks, self.detector, False, can_redact=recipe.is_built_in)])
+            return data, Report(
+                notes=[*masking_notes(talks, self.detector, False, can_redact=not self.encoding.spec.is_custom)]
+            )
         data = replace(data, trained=[*map(self.stored, data.trained)], held_out=[*map(self.stored, data.held_out)])
-        for_text, for_fields = self.counting(recipe, sheet, data) if self.drops_rare_phrases else self.by_row(recipe)
+        for_text, for_fields = self.counting(sheet, data) if self.drops_rare_phrases else self.by_row()
         sides = [
-            [store(recipe, for_fields if for_fields and is_by_field(recipe, one) else for_text, one) for one in side]
+            [
+                store(self.encoding, for_fields if for_fields and is_by_field(self.encoding, one) else for_text, one)
+                for one in side
+            ]
             for side in (data.trained, data.held_out)
         ]
         notes: list[str] = []
@@ -81,20 +81,20 @@ class Redactor:
             notes.append("Names, rare phrases and rare values are learned too. Only the noise protects them.")
         return replace(data, trained=sides[0], held_out=sides[1]), Report(notes=list(dict.fromkeys(notes)))
 
-    def by_row(self, recipe: ChatEncoding) -> tuple[Masking, FieldMasking | None]:
+    def by_row(self) -> tuple[Masking, FieldMasking | None]:
         """Return the protections for free text and for fields in which no row influences another."""
-        masking = Masking(self.detector, self.public, recipe._spec.declaration)
-        return masking, FieldMasking(recipe.encoder, masking) if masking.task else None
+        masking = Masking(self.detector, self.public, self.encoding.spec.declaration)
+        return masking, FieldMasking(self.encoding.encoder, masking) if masking.task else None
 
-    def counting(self, recipe: ChatEncoding, sheet: Sheet, data: Examples) -> tuple[Redaction, FieldRedaction | None]:
+    def counting(self, sheet: Sheet, data: Examples) -> tuple[Redaction, FieldRedaction | None]:
         """Return the protections for free text and for fields that count the training rows."""
-        context, (masking, fields) = self.context, self.by_row(recipe)
-        by_field = [is_by_field(recipe, one) for one in (*data.trained, *data.held_out)]
-        found = origins_of(recipe, sheet, data)
+        context, (masking, fields) = self.context, self.by_row()
+        by_field = [is_by_field(self.encoding, one) for one in (*data.trained, *data.held_out)]
+        found = origins_of(self.encoding, sheet, data)
         # A site's own model may sign with the site's names.
         names = set[str]() if context.is_tuning else set[str]().union(*(found.authors or {}).values())
         has_limit = context.learns_expected_words and not self.is_private
-        text = Redaction(recipe.encoder, masking, data.trained, found, names, not all(by_field), has_limit)
+        text = Redaction(self.encoding.encoder, masking, data.trained, found, names, not all(by_field), has_limit)
         for warning in text.name_warnings:
             sheet.warn(warning)
         if not (fields and any(by_field)):
@@ -102,58 +102,62 @@ class Redactor:
         unit = "persons" if sheet.found.get(GROUP) or data.sources.counted else "rows"
         return text, FieldRedaction(text, data, context.freed_fields, unit)
 
-    def protection_of(self, recipe: ChatEncoding, example: Example) -> ExampleProtection:
+    def protection_of(self, example: Example) -> ExampleProtection:
         """Return an example's protection. Counts never reach record-level privacy, whichever reading it is given."""
         own: ExampleProtection = example.protection
         if self.drops_rare_phrases:
             assert own.text_rule, "the examples were read for this rule"
         elif own.text_rule:
-            for_text, for_fields = self.by_row(recipe)
+            for_text, for_fields = self.by_row()
             return for_fields if for_fields and own.field_rule else for_text
         return own
 
-    def evaluated(self, recipe: ChatEncoding, talk: Sequence[Message]) -> Sequence[Message]:
+    def evaluated(self, talk: Example) -> Example:
         """Return a stored example as a session's held-out loss counts it."""
-        if not isinstance(talk, Example) or talk.protection is None:
+        if talk.protection is None:
             return talk
-        return self.protection_of(recipe, talk).evaluated(talk)
+        return self.protection_of(talk).evaluated(talk)
 
-    def redrawn(self, recipe: ChatEncoding, talk: Sequence[Message], random: Random) -> Sequence[Sequence[Message]]:
+    def redrawn(self, talk: Example, random: Random) -> Sequence[Example]:
         """Return the views of a stored example on which one step trains."""
-        if not isinstance(talk, Example) or talk.protection is None:
+        if talk.protection is None:
             return [talk]
-        views = self.protection_of(recipe, talk).draws(talk, random, self.hidden)
-        return [view if not view.tokens and view == talk else with_tokens(recipe, view) for view in views]
+        views = self.protection_of(talk).draws(talk, random, self.hidden)
+        return [view if not view.tokens and view == talk else with_tokens(self.encoding, view) for view in views]
+
+    def shown(self, talk: Example) -> Example:
+        """Return a fixed draw for the consent screen. A row's first view has its true values, its last surrogates."""
+        return self.redrawn(talk, Random(0))[-1]
 
 
-def with_tokens(recipe: ChatEncoding, drawn: Example) -> Example:
+def with_tokens(encoding: ChatEncoding, drawn: Example) -> Example:
     # A surrogate can have a few more tokens than the one whose length was checked.
-    end = None if math.isinf(recipe.context_length) else int(recipe.context_length)
-    sequences = drawn.tokens or recipe.encode(drawn.messages)
+    end = None if math.isinf(encoding.context_length) else int(encoding.context_length)
+    sequences = drawn.tokens or encoding.encode(drawn.messages)
     return replace(drawn, tokens=[Tokens(ids[:end], labels[:end]) for ids, labels in sequences])
 
 
-def is_by_field(recipe: ChatEncoding, example: Example) -> bool:
-    task = recipe._spec.declaration
+def is_by_field(encoding: ChatEncoding, example: Example) -> bool:
+    task = encoding.spec.declaration
     return task is not None and has_fields(example.original[-1]["content"], task)
 
 
-def store(recipe: ChatEncoding, protection: ExampleProtection, example: Example) -> Example:
+def store(encoding: ChatEncoding, protection: ExampleProtection, example: Example) -> Example:
     """Give a masked example its protection and its fixed view, unless that view exceeds the context length."""
     view = protection.stored(example)
-    if view is not example and max(len(one.ids) for one in recipe.sequences(view)) > recipe.context_length:
+    if view is not example and max(len(one.ids) for one in encoding.sequences(view)) > encoding.context_length:
         view = replace(view, messages=example.messages, tokens=None)
     return replace(view, protection=protection)
 
 
-def origins_of(recipe: ChatEncoding, sheet: Sheet, data: Examples) -> Origins:
+def origins_of(encoding: ChatEncoding, sheet: Sheet, data: Examples) -> Origins:
     """Find the conversations, persons and authors behind the training rows."""
     lines, originals = [one.line for one in data.trained], [one.original for one in (*data.trained, *data.held_out)]
     sources, column = origins(sheet, originals, lines)
     sources += [list(data.groups)] if data.groups else []
     are_documents = all(one[0]["role"] == "text" for one in data.trained)
     authors = None if are_documents else author_names(sheet, originals[: len(lines)])
-    if authors and (task := recipe._spec.declaration):
+    if authors and (task := encoding.spec.declaration):
         # A declared column of answers may be called "agent".
         authors.pop(sheet.found[answer_key(task.target)], None)
     unit = "persons" if sheet.found.get(GROUP) else "documents" if are_documents else "conversations"

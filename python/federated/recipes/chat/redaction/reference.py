@@ -17,39 +17,43 @@ from ...._protect.free_text.rule import Redaction
 from ...._read.example import Example
 from ...._util.progress import progress
 from ...loop import micro_batches, within_memory
+from ...protocol import RecipeProtocol
+from .redactor import Redactor
 
 # So many rows are drawn at a time, which is enough to fill the micro-batches of a GPU.
 CHUNK_ROWS = 256
 
 
-def ask_base(recipe: Any, net: Any, examples: Sequence[Any]) -> None:
+def ask_base(recipe: RecipeProtocol, redactor: Redactor, net: Any, examples: Sequence[Example]) -> None:
     """Judge the rows that the base has not seen yet. This precedes the steps, which must not wait for a GPU."""
     if not (waiting := [talk for talk in examples if is_waiting(talk)]):
         return
     with progress("finding the words that the base expects", len(waiting)) as advance:
         for rows in batched(waiting, CHUNK_ROWS, strict=False):
-            views = [judged_view(recipe, talk) for talk in rows]
+            views = [judged_view(redactor, talk) for talk in rows]
             within_memory(recipe, net, views, partial(judge, recipe, net, views))
             advance(len(rows))
 
 
-def is_waiting(talk: Any) -> bool:
-    rule = talk.protection if isinstance(talk, Example) else None
+def is_waiting(talk: Example) -> bool:
+    rule = talk.protection
     return isinstance(rule, Redaction) and rule.learns_expected_words and talk not in rule.expected
 
 
-def judged_view(recipe: Any, talk: Example) -> Example:
+def judged_view(redactor: Redactor, talk: Example) -> Example:
     # With fixed surrogates, a restart gives the same verdicts.
-    (drawn,) = recipe._redactor.redrawn(recipe, talk, Random(0))
+    (drawn,) = redactor.redrawn(talk, Random(0))
     return replace(only_limited(drawn), protection=talk.protection)
 
 
-def judge(recipe: Any, net: Any, views: Sequence[Example]) -> None:
+def judge(recipe: RecipeProtocol, net: Any, views: Sequence[Example]) -> None:
     for view in views:
         if not recipe.example_weight(view):
             view.protection.expected.record(view, [])
     with evaluating(net, as_base=True):
         for part in micro_batches(recipe, [view for view in views if view not in view.protection.expected]):
-            losses = torch.nn.functional.cross_entropy(*recipe.logits_and_labels(net, part), reduction="none").cpu()
+            losses = torch.nn.functional.cross_entropy(
+                *recipe.logits_and_labels(net, part) or (), reduction="none"
+            ).cpu()
             for view, own in zip(part, losses.split([recipe.example_weight(view) for view in part]), strict=True):
                 view.protection.expected.record(view, own.tolist())

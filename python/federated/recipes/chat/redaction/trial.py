@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 from collections.abc import Iterator, Sequence
 from random import Random
-from typing import Any
+from typing import TYPE_CHECKING
 
 from ...._protect.fields.report import is_about_shares
 from ...._protect.free_text import cost
@@ -14,17 +14,20 @@ from ...._read.sheet import WARNING
 from ...._read.split import Examples, reading_test_set
 from ...._util.notes import briefly, with_text
 from ...._util.progress import progress
-from ...._workload.declaration import TEXT
+from ...._workload.declaration import TEXT, Declaration
 from ...._workload.declared import columns_found, key_text
 from ....errors import FederatedError
 from ...context import rebind
-from ...trainer import copy_of
+from ...protocol import copy_of
+
+if TYPE_CHECKING:
+    from ..trainer import ChatTrainer
 
 # Redaction takes about 10 ms for a short row, so a draft estimates its cost from a part of the sample.
 MAX_TRIAL_ROWS, MAX_TRIAL_CHARACTERS = 500, 500_000
 
 
-def redacted(recipe: Any, sheet: Sheet) -> Examples | None:
+def redacted(recipe: ChatTrainer, sheet: Sheet) -> Examples | None:
     """Return the examples that redaction would make, or None if it cannot. Neither argument changes."""
     rebind(trial := copy_of(recipe), masks=True, redacts=True)
     own = copy.copy(sheet)
@@ -37,7 +40,7 @@ def redacted(recipe: Any, sheet: Sheet) -> Examples | None:
         return None
 
 
-def learned_share_of_text(recipe: Any, sheet: Sheet) -> float | None:
+def learned_share_of_text(recipe: ChatTrainer, sheet: Sheet) -> float | None:
     """Return the share of the answers' tokens that redaction would leave, or None if it would work mostly by field."""
     examples = redacted(recipe, sheet)
     if not examples or 2 * sum(talk.protection.field_rule is not None for talk in examples.trained) > len(examples):
@@ -57,9 +60,9 @@ def bounded_sample(sheet: Sheet, columns: Sequence[str]) -> Sheet:
     return part
 
 
-def draft_notes(recipe: Any, sheet: Sheet) -> Iterator[str]:
+def draft_notes(recipe: ChatTrainer, task: Declaration, sheet: Sheet) -> Iterator[str]:
     """Tell a creator what a site would learn of the answers if it had the sample's rows and redacted them."""
-    part = bounded_sample(sheet, columns_found(sheet, recipe._spec.declaration))
+    part = bounded_sample(sheet, columns_found(sheet, task))
     with reading_test_set():
         examples = redacted(recipe, part)
     if not examples:
@@ -70,9 +73,9 @@ def draft_notes(recipe: Any, sheet: Sheet) -> Iterator[str]:
         rows = f"the sample's {len(examples):,} rows"
     heading = f"If a site trained on only {rows} and redacted them:"
     # The brief form of the shares is a table with a heading of its own.
-    yield heading if recipe._spec.declaration.kind == TEXT else briefly(heading)
+    yield heading if task.kind == TEXT else briefly(heading)
     yield from (with_text(line, f"  {line}") for line in examples.notes if is_about_shares(line))
-    if recipe._spec.declaration.kind == TEXT:
+    if task.kind == TEXT:
         yield from (f"  {line}" for line in text_notes(examples.trained[0].protection.text_rule.learned_share))
 
 

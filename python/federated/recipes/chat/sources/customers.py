@@ -16,14 +16,14 @@ from ...._read.sheet import FILTER, GROUP
 from ...._read.split import RowSources
 from ...._util.text import shell_words, short_list
 from ...persons import person_key
-from ...trainer import Recipe
+from ...protocol import RecipeProtocol
 
 
 def with_customers(
-    sources: RowSources, recipe: Recipe, sheet: Sheet, columns: Mapping[str, IdColumn], unused: list[IdColumn]
+    sources: RowSources, recipe: RecipeProtocol, sheet: Sheet, columns: Mapping[str, IdColumn], unused: list[IdColumn]
 ) -> RowSources:
     """Add the persons behind the rows to their conversations."""
-    context = recipe._site_context
+    context = recipe.site_context
     others = [one for one in unused if one.name != sources.conversation_key]
     if context.redacts:
         sources = with_counted_columns(sources, sheet, columns, others, context.layout)
@@ -48,11 +48,11 @@ def named_columns(sheet: Sheet, columns: Mapping[str, IdColumn]) -> list[IdColum
 
 
 def with_persons(
-    examples: Mapping[int, Example], recipe: Recipe, sheet: Sheet, columns: Mapping[str, IdColumn]
+    examples: Mapping[int, Example], recipe: RecipeProtocol, sheet: Sheet, columns: Mapping[str, IdColumn]
 ) -> dict[int, Example]:
     """Give each example its person. Without a group column, a person who was named at joining is also its key."""
     group = recipe.group_column(sheet)
-    split = None if group is not None else split_column(sheet, columns, recipe._site_context.layout)
+    split = None if group is not None else split_column(sheet, columns, recipe.site_context.layout)
     column = columns.get(group) if group is not None else split or next(iter(answered_columns(sheet, columns)), None)
     found = dict(examples)
     for line, cell in column.cells.items() if column else ():
