@@ -23,7 +23,7 @@ def test_a_code_survives_copying_and_sanitising():
 
 def test_a_column_name_cannot_defer_a_warning():
     sheet = Sheet(["ticket"], [])
-    missing_ids.report(sheet, "ticket", [3])
+    sheet.warn(missing_ids.warning(sheet, "ticket", [3]))
     sheet.warn('"record-level privacy" is empty.')
     assert list(map(is_about_unit, sheet.warnings)) == [True, False]
 

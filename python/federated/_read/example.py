@@ -6,6 +6,8 @@ from collections.abc import Collection, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, overload
 
+from .findings import Findings
+
 Message = dict[str, Any]
 
 
@@ -88,7 +90,8 @@ class Example(Sequence[Message]):
 
 @dataclass
 class Report:
-    """Says what a step did to the rows: why it left out each line, and its notes for the consent screen."""
+    """Says why a step left out each line, what the consent screen should note, and what it found in the sheet."""
 
     left_out: dict[int, str] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
+    findings: Findings = field(default_factory=Findings)

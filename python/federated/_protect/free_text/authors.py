@@ -10,7 +10,7 @@ from typing import Any
 from ..._read import Row, Sheet
 from ..._read.column_names import is_author_field
 from ..._read.conversations.messages import HELPDESK_ROLES, ROLES, Message, is_empty, role_of, text_of
-from ..._read.sheet import FILTER
+from ..._read.findings import Findings
 from .phrases import UNSPACED, WORD
 
 # A longer cell is a text.
@@ -40,12 +40,12 @@ def agent_rows(sheet: Sheet, role: str) -> list[Row]:
     return [row for row, (_, view) in zip(sheet.rows, views, strict=True) if role_of(view.get(role)) == "assistant"]
 
 
-def author_names(sheet: Sheet, talks: Iterable[Sequence[Message]]) -> dict[str, set[str]]:
+def author_names(sheet: Sheet, talks: Iterable[Sequence[Message]]) -> tuple[dict[str, set[str]], Findings]:
     """Return the agents' names by the column or field that has them. The answer "author" names another column."""
-    if (chosen := sheet.answers.get("author")) is not None:
-        sheet.found["author"] = ""
+    chosen = sheet.answers.get("author")
+    findings = Findings({} if chosen is None else {"author": ""})
     if chosen == "none":
-        return {}
+        return {}, findings
     role = sheet.found.get("role")
     texts = {sheet.found.get(key) for key in ("prompt", "completion", "text")}
     columns = [
@@ -61,10 +61,10 @@ def author_names(sheet: Sheet, talks: Iterable[Sequence[Message]]) -> dict[str, 
 
     for _, row in agent_rows(sheet, role) if role else sheet.rows:
         add(row, columns)
-    sheet.found.update({f"{FILTER}{column}": column for column in found})
+    findings.use(*found)
     for part in (part for talk in talks for part in talk if part["role"] == "assistant"):
         add(part, (field for field in part if is_author_field(str(field), True)))
-    return found
+    return found, findings
 
 
 def name_pattern(names: Collection[str], is_ordinary: Callable[[str], bool]) -> re.Pattern[str] | None:

@@ -12,7 +12,6 @@ from ..._read.conversations.messages import Message, is_empty, learned, text_of
 from ..._read.conversations.origins import id_columns
 from ..._read.conversations.units import OPENING
 from ..._read.file_sheet import FileSheet
-from ..._read.sheet import FILTER
 from ..._read.text_files import CONTENT
 from .phrases import WORD
 
@@ -150,6 +149,5 @@ def origins(sheet: Sheet, talks: Sequence[Sequence[Message]], lines: Sequence[in
     found: list[list[Hashable]] = [[*conversation_ids(talks)[: len(lines)]]]
     found.append([*snapshot_ids([plain_texts(talk) for talk in talks])[: len(lines)]])
     if column := ticket_column(sheet):
-        sheet.found[f"{FILTER}{column}"] = column
         found.append([line if is_empty(cell := rows[line].get(column)) else text_of(cell) for line in lines])
     return found, column or ""

@@ -79,7 +79,7 @@ class Grouping:
         if missing_ids.continues_above(self.sheet) or not self.column or self.person:
             return []
         lines = [line for line, row in self.sheet.rows if is_empty(row.get(self.column))]
-        missing_ids.report(self.sheet, self.column, lines)
+        self.sheet.warn(missing_ids.warning(self.sheet, self.column, lines))
         if not self.layout.is_private:
             return []
         self.people[""] = [row for row in self.rows if not is_empty(row.values.get(self.column))]

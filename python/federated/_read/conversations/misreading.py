@@ -21,13 +21,12 @@ NOTABLE_SHARE = 0.1
 ADVICE = "A workload that declares its task (--like FILE --target COLUMN) needs no guesses."
 
 
-def warn_of_misreading(sheet: Sheet, talks: Mapping[int, Example], held_out: Collection[int]) -> None:
+def misreading_warnings(sheet: Sheet, talks: Mapping[int, Example], held_out: Collection[int]) -> list[str]:
     problems = [*lost_indentation(sheet, sheet.found.values())]
     # A message log has a conversation in its rows, whatever its other columns hold.
     if "role" not in sheet.found:
         problems += [*unused_texts(sheet), *lost_texts(talks.values()), *repeated_inputs(talks, held_out)]
-    for problem in problems:
-        sheet.warn(f"{problem} {ADVICE}")
+    return [f"{problem} {ADVICE}" for problem in problems]
 
 
 def has_free_text(sheet: Sheet, column: str) -> bool:

@@ -28,8 +28,9 @@ def continues_above(sheet: Sheet) -> bool:
     return answer == CONTINUE
 
 
-def report(sheet: Sheet, column: str, lines: Sequence[int]) -> None:
-    """Tell a site that has not chosen, also if only a later session may bring record-level privacy."""
-    if lines and KEY not in sheet.answers:
-        problem = f'"{column}" is empty in {lines_of(lines)}. Record-level privacy leaves such a row out; {REMEDY}.'
-        sheet.warn(coded(NoteCode.PRIVACY_UNIT, problem))
+def warning(sheet: Sheet, column: str, lines: Sequence[int]) -> str | None:
+    """Return the warning for a site that has not chosen, even if only a later session may bring record-level noise."""
+    if not lines or KEY in sheet.answers:
+        return None
+    problem = f'"{column}" is empty in {lines_of(lines)}. Record-level privacy leaves such a row out; {REMEDY}.'
+    return coded(NoteCode.PRIVACY_UNIT, problem)

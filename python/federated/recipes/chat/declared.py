@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -13,6 +13,7 @@ from ..._read.column_names import hints_of
 from ..._read.conversations.id_columns import candidates, columns_of
 from ..._read.conversations.units import NONE, PERSON
 from ..._read.example import Example, Report
+from ..._read.findings import Findings
 from ..._read.formats.decoding import HALF_PAIR, has_half_pair
 from ..._read.parsing.lists import parsed
 from ..._read.person_columns import MANY_VALUES, IdColumn
@@ -101,24 +102,24 @@ class DeclaredExampleMaker(ExampleMaker):
         unnest(sheet, [*self.task.columns, *sheet.answers.values(), self.recipe.given["group"]], bool(self.task.kind))
         return declared_examples(sheet, self.task)
 
-    def identify(self, sheet: Sheet, rows: Rows) -> tuple[Rows, RowSources]:
+    def identify(self, sheet: Sheet, rows: Rows, group: str | None) -> tuple[Rows, RowSources, Findings]:
         """Join rows into conversations only if the site has named their column."""
-        self.recipe.group_column(sheet)
-        sheet.found.update({key: "" for key in ("conversation", PERSON) if key in sheet.answers})
+        findings = Findings({key: "" for key in ("conversation", PERSON) if key in sheet.answers})
         if not rows:
-            return rows, RowSources()
+            return rows, RowSources(), findings
         columns, unused = source_columns(sheet, rows, self.task)
         sources = RowSources()
         if answer := sheet.answers.get("conversation"):
-            finder = ConversationFinder(sheet, rows, columns, unused, self.context)
-            keyed, sources = finder.with_split_keys(), replace(finder.sources(), offered_key=None)
+            keyed, sources, on_units = ConversationFinder(sheet, rows, columns, unused, self.context).find()
+            sources, findings = replace(sources, offered_key=None), findings + on_units
             # The finder's keys for single rows would separate the answers to one input.
             rows = rows if answer == NONE else keyed
-        rows = with_persons(rows, self.recipe, sheet, columns)
-        sources = with_customers(sources, self.recipe, sheet, columns, unused)
+        rows, on_persons = with_persons(rows, group, self.context, sheet, columns)
+        sources, on_customers = with_customers(sources, self.context, sheet, columns, unused)
+        findings += on_persons + on_customers
         if self.context.redacts and not sources.counted and PERSON not in sheet.answers:
-            doubt_inputs(sheet, columns, self.task)
-        return rows, replace(sources, ids=[one.cells for one in id_columns(sheet, columns, self.task)])
+            findings += doubts_on_inputs(sheet, columns, self.task)
+        return rows, replace(sources, ids=[one.cells for one in id_columns(sheet, columns, self.task)]), findings
 
     def fitted(self, messages: list[Any]) -> tuple[list[Any], list[str]]:
         reason = self.encoding_problem(messages)
@@ -131,19 +132,19 @@ class DeclaredExampleMaker(ExampleMaker):
             raise reason
         return messages, []
 
-    def notes(self, sheet: Sheet, rows: Rows, remarks: Counter[str]) -> list[str]:
-        return [*kind_description(self.task), *ignored_marks(self.task.schema)]
+    def describe(self, sheet: Sheet, rows: Rows, remarks: Counter[str]) -> Report:
+        return Report(notes=[*kind_description(self.task), *ignored_marks(self.task.schema)])
 
-    def warn(self, sheet: Sheet, rows: Rows, held_lines: Sequence[int]) -> None:
+    def warnings(self, sheet: Sheet, rows: Rows, held_lines: Sequence[int]) -> Iterable[str | None]:
         if self.excess_lengths:
-            sheet.warn(
+            yield (
                 f"rows that are too long are left out: {len(self.excess_lengths):,}, with"
                 f" {self.lost_tokens / self.answer_tokens:.1%} of the answers' tokens. {self.length_advice()}"
             )
-        sheet.warn(loop_warning(self.encoding, self.task, rows))
+        yield loop_warning(self.encoding, self.task, rows)
         indented = next((one.messages for one in rows.values() if one[-1]["content"].startswith(("  ", "\t"))), None)
         if indented and indented[-1]["content"].rstrip() not in unescaped(self.encoding.encoder.completion(indented)):
-            sheet.warn("the base model's chat template removes the indentation of an answer's first line.")
+            yield "the base model's chat template removes the indentation of an answer's first line."
 
     def length_advice(self) -> str:
         longest, context = max(self.excess_lengths), self.encoding.context_length
@@ -192,13 +193,15 @@ def may_be_id_input(column: IdColumn) -> bool:
     return column.may_identify and is_short(column) and (names_ids(column) or len(column.counts) > MANY_VALUES)
 
 
-def doubt_inputs(sheet: Sheet, columns: Mapping[str, IdColumn], task: Declaration) -> None:
+def doubts_on_inputs(sheet: Sheet, columns: Mapping[str, IdColumn], task: Declaration) -> Findings:
     """Ask about an input with a few values that look like IDs. Counting a category as persons would ruin the task."""
+    findings = Findings()
     for column in (columns[sheet.found[answer_key(name)]] for name in task.inputs):
         if column.may_identify and column.repeats_like_ids and is_short(column) and not may_be_id_input(column):
             yes, no = (shell_words("--answer", f"{PERSON}={one}") for one in (column.name, NONE))
-            sheet.doubt(
+            findings.doubt(
                 Question(PERSON, "Which column identifies a person?", [column.name, NONE]),
                 f'the input "{column.name}" is taken for a category. If it identifies persons, a value of one person\'s'
                 f" rows can be learned. Add {yes}, another column, or {no}.",
             )
+    return findings

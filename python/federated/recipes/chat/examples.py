@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -14,6 +14,7 @@ from ..._read import Sheet
 from ..._read.conversations import missing_ids
 from ..._read.conversations.messages import learned, with_system
 from ..._read.example import Example, Report
+from ..._read.findings import Findings
 from ..._read.sheet import ALSO_TRAINED
 from ..._read.split import Examples, RowSources
 from ..protocol import RecipeProtocol
@@ -36,21 +37,21 @@ class ExampleMaker(ABC):
         self.redactor, self.encoding = redactor, redactor.encoding
 
     def from_rows(self, sheet: Sheet) -> Examples:
+        """Take the rows through all steps. Those after the reading return their findings, which are recorded here."""
         rows, reading = self.read(sheet)
-        rows, sources = self.identify(sheet, rows)
+        rows, sources, findings = self.identify(sheet, rows, self.recipe.group_column(sheet))
+        findings.record_in(sheet)
         rows, grouping = self.with_privacy_units(rows, sources)
         fitted, fitting = self.fit(sheet, rows)
+        fitting.findings.record_in(sheet)
         rows = {line: rows[line] for line in fitted}
-        # The oldest workloads hash the messages themselves, as they were before they were fitted to the base.
-        data = self.recipe.hold_out(sheet, rows, reading.left_out | grouping.left_out | fitting.left_out)
-        data.trained, data.held_out = ([fitted[one.line] for one in side] for side in (data.trained, data.held_out))
-        held_lines = [one.line for one in data.held_out]
-        data, protection = self.redactor.protect(sheet, replace(data, sources=sources))
-        if not self.recipe.protects_persons:
-            # A session that chooses record-level privacy evaluates no chat model.
-            is_evaluated = not self.recipe.privacy or bool(self.recipe.spec.privacy)
-            data = without_trained_conversations(sheet, data, is_evaluated)
-        self.warn(sheet, {line: one for line, one in rows.items() if line not in data.left_out}, held_lines)
+        split = self.hold_out(sheet, rows, fitted, reading.left_out | grouping.left_out | fitting.left_out)
+        data, protection = self.redactor.protect(sheet, replace(split, sources=sources))
+        protection.findings.record_in(sheet)
+        data, findings = self.without_trained_conversations(data)
+        used = {line: one for line, one in rows.items() if line not in data.left_out}
+        findings.warn(*self.warnings(sheet, used, [one.line for one in split.held_out]))
+        findings.record_in(sheet)
         system = system_notes(rows.values()) if self.context.system else ()
         return replace(data, notes=[*fitting.notes, *system, *protection.notes])
 
@@ -59,7 +60,7 @@ class ExampleMaker(ABC):
         """Return an example for each usable row."""
 
     @abstractmethod
-    def identify(self, sheet: Sheet, rows: Rows) -> tuple[Rows, RowSources]:
+    def identify(self, sheet: Sheet, rows: Rows, group: str | None) -> tuple[Rows, RowSources, Findings]:
         """Give the rows their keys and persons, and find their conversations."""
 
     def with_privacy_units(self, rows: Rows, sources: RowSources) -> tuple[Rows, Report]:
@@ -84,15 +85,45 @@ class ExampleMaker(ABC):
                 continue
             fitted[line] = example if messages is example.messages else replace(example, messages=messages)
             remarks.update(changes)
-        return fitted, Report(left_out, self.notes(sheet, fitted, remarks))
+        return fitted, replace(self.describe(sheet, fitted, remarks), left_out=left_out)
+
+    def hold_out(self, sheet: Sheet, rows: Rows, fitted: Rows, left_out: Mapping[int, str]) -> Examples:
+        # The oldest workloads hash the messages themselves, as they were before they were fitted to the base.
+        data = self.recipe.hold_out(sheet, rows, left_out)
+        trained, held_out = ([fitted[one.line] for one in side] for side in (data.trained, data.held_out))
+        return replace(data, trained=trained, held_out=held_out)
+
+    def without_trained_conversations(self, data: Examples) -> tuple[Examples, Findings]:
+        """Leave out the held-out rows of a trained conversation. Training on them would widen what a site learns."""
+        findings = Findings()
+        if self.recipe.protects_persons:
+            return data, findings
+        keys = data.sources.conversations
+        seen = {key for one in data.trained if (key := keys.get(one.line))}
+        dropped = {one.line: ALSO_TRAINED for one in data.held_out if keys.get(one.line) in seen}
+        if not dropped:
+            return data, findings
+        kept = [index for index, one in enumerate(data.held_out) if one.line not in dropped]
+        # A session that chooses record-level privacy evaluates no chat model.
+        if not kept and (not self.recipe.privacy or self.recipe.spec.privacy):
+            findings.warn(
+                "every held-out row belongs to a conversation that is also trained on, so this site's figures are too"
+                " good. To hold out whole conversations, name their column with --group COLUMN."
+            )
+            return data, findings
+        sides = data.held_out, data.held_out_groups, data.held_out_lines
+        held_out, groups, lines = (side and [side[index] for index in kept] for side in sides)
+        left_out = dict(sorted({**data.left_out, **dropped}.items()))
+        data = replace(data, held_out=held_out, held_out_groups=groups, held_out_lines=lines, left_out=left_out)
+        return data, findings
 
     @abstractmethod
-    def notes(self, sheet: Sheet, rows: Rows, remarks: Counter[str]) -> list[str]:
+    def describe(self, sheet: Sheet, rows: Rows, remarks: Counter[str]) -> Report:
         """Describe the fitted rows for the consent screen."""
 
     @abstractmethod
-    def warn(self, sheet: Sheet, rows: Rows, held_lines: Sequence[int]) -> None:
-        """Warn of rows that may teach something else than the site expects."""
+    def warnings(self, sheet: Sheet, rows: Rows, held_lines: Sequence[int]) -> Iterable[str | None]:
+        """Yield a warning for rows that may teach something else than the site expects."""
 
     @abstractmethod
     def fitted(self, messages: list[Any]) -> tuple[list[Any], list[str]]:
@@ -112,23 +143,3 @@ class ExampleMaker(ABC):
         if (reason := self.encoding.length_problem(messages)) or not self.context.masks:
             return reason
         return self.encoding.length_problem(self.redactor.stored(Example.of(messages)).messages)
-
-
-def without_trained_conversations(sheet: Sheet, data: Examples, needs_held_out: bool) -> Examples:
-    """Leave out the held-out rows of a trained conversation. Training on them would widen what a site learns."""
-    keys = data.sources.conversations
-    seen = {key for one in data.trained if (key := keys.get(one.line))}
-    dropped = {one.line: ALSO_TRAINED for one in data.held_out if keys.get(one.line) in seen}
-    if not dropped:
-        return data
-    kept = [index for index, one in enumerate(data.held_out) if one.line not in dropped]
-    if not kept and needs_held_out:
-        sheet.warn(
-            "every held-out row belongs to a conversation that is also trained on, so this site's figures are too good."
-            " To hold out whole conversations, name their column with --group COLUMN."
-        )
-        return data
-    sides = data.held_out, data.held_out_groups, data.held_out_lines
-    held_out, groups, lines = (side and [side[index] for index in kept] for side in sides)
-    left_out = dict(sorted({**data.left_out, **dropped}.items()))
-    return replace(data, held_out=held_out, held_out_groups=groups, held_out_lines=lines, left_out=left_out)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 from itertools import islice
 from typing import Any
 
@@ -22,6 +23,8 @@ from ..._read.conversations.messages import (
     learned,
     split_reasoning,
 )
+from ..._read.example import Report
+from ..._read.findings import Findings
 from ..._read.parsing.lists import parsed
 from ..._read.sheet import WARNING
 
@@ -31,18 +34,20 @@ SAMPLE = 20
 
 def notes_on(
     sheet: Sheet, talks: list[list[Message]], encoder: Encoder, remarks: Counter[str], reads_authors: bool = False
-) -> Iterator[str]:
-    """Also takes the column of tools off the used ones if the chat template ignores it."""
+) -> Report:
+    """Describe the conversations. The column of tools does not count as used if the chat template ignores it."""
     for messages in talks:
         remarks.update(set(remarks_on(messages, encoder)))
-    yield from (f"{remark}: {count:,}." for remark, count in remarks.items())
+    notes, findings = [f"{remark}: {count:,}." for remark, count in remarks.items()], Findings()
     if "tools" in sheet.found and not is_rendered("tools", talks, encoder):
-        sheet.found["tools"] = ""
-    if fields := message_fields(sheet, talks, encoder):
+        findings.found["tools"] = ""
+    if fields := message_fields(replace(sheet, found=sheet.found | findings.found), talks, encoder):
         if reads_authors:
             fields |= {name: True for name in fields if is_author_field(str(name), True)}
-        yield f"Message fields used: {', '.join(name for name in fields if fields[name])}."
-        yield f"Message fields not used: {', '.join(name for name in fields if not fields[name]) or 'none'}."
+        notes.append(f"Message fields used: {', '.join(name for name in fields if fields[name])}.")
+        unused = ", ".join(name for name in fields if not fields[name])
+        notes.append(f"Message fields not used: {unused or 'none'}.")
+    return Report({}, notes, findings)
 
 
 def system_notes(talks: Collection[Sequence[Message]]) -> Iterator[str]:

@@ -130,7 +130,9 @@ class ChatTrainer(RecipeTrainer):
     def restricted(self, sheet: Sheet, examples: Examples) -> Examples:
         # A row that waits must not be the fifth that makes a phrase frequent.
         trained, held_out = ([one.original for one in side] for side in (examples.trained, examples.held_out))
-        return self.redactor.protect(sheet, replace(examples, trained=trained, held_out=held_out))[0]
+        data, protection = self.redactor.protect(sheet, replace(examples, trained=trained, held_out=held_out))
+        protection.findings.record_in(sheet)
+        return data
 
     def split_keys(self, examples: Iterable[Any]) -> Iterable[Any]:
         # A document's text and a user's list of messages are their own keys.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -15,10 +15,11 @@ from ..._read import Sheet
 from ..._read.conversations.formats import conversations
 from ..._read.conversations.id_columns import candidates, columns_of
 from ..._read.conversations.messages import learned, problem
-from ..._read.conversations.misreading import warn_of_misreading
+from ..._read.conversations.misreading import misreading_warnings
 from ..._read.conversations.units import PERSON, stored_unit
 from ..._read.example import Example, Report
 from ..._read.file_sheet import FileSheet
+from ..._read.findings import Findings
 from ..._read.sheet import GROUP
 from ..._read.split import Examples, RowSources, with_lines
 from ..._read.text_files import CONTENT
@@ -68,6 +69,7 @@ class UndeclaredExampleMaker(ExampleMaker):
         data.held_out, data.held_out_groups = passages(data.held_out, data.held_out_groups)
         data = with_lines(data, [one.line for one in (*data.held_out, *data.trained)])
         data, protection = self.redactor.protect(sheet, data)
+        protection.findings.record_in(sheet)
         note = f"The documents are learned as {sum(map(len, parts.values())):,} passages."
         return replace(data, notes=[note, *protection.notes])
 
@@ -84,23 +86,24 @@ class UndeclaredExampleMaker(ExampleMaker):
             sheet.refuse_unused_answers(sheet.refusals)
         return rows, Report(left_out)
 
-    def identify(self, sheet: Sheet, rows: Rows) -> tuple[Rows, RowSources]:
-        """Give the rows their keys and persons, find their conversations, and record the choices in the layout."""
-        recipe = self.recipe
-        recipe.group_column(sheet)
-        sheet.found.update({key: sheet.found.get(key, "") for key in ("conversation", PERSON) if key in sheet.answers})
+    def identify(self, sheet: Sheet, rows: Rows, group: str | None) -> tuple[Rows, RowSources, Findings]:
+        """Give the rows their keys and persons, and find their conversations."""
+        spec = self.recipe.spec
+        findings = Findings({key: sheet.found.get(key, "") for key in ("conversation", PERSON) if key in sheet.answers})
         if not rows:
-            return rows, RowSources()
+            return rows, RowSources(), findings
         columns = columns_of(sheet, rows)
         unused = candidates(sheet, columns)
         if "role" in sheet.found:
             sources = RowSources(conversation_key=stored_unit(sheet.layout))
         else:
+            finder = ConversationFinder(sheet, rows, columns, unused, self.context, bool(spec.privacy))
+            rows, sources, on_units = finder.find()
             # A person includes their conversations, so nobody needs to settle those.
-            view = replace(sheet, notes=[], doubts=[]) if recipe.spec.privacy_unit == "person" else sheet
-            finder = ConversationFinder(view, rows, columns, unused, self.context, bool(recipe.spec.privacy))
-            rows, sources = finder.with_split_keys(), finder.sources()
-        return with_persons(rows, recipe, sheet, columns), with_customers(sources, recipe, sheet, columns, unused)
+            findings += replace(on_units, notes=[], doubts=[]) if spec.privacy_unit == "person" else on_units
+        rows, on_persons = with_persons(rows, group, self.context, sheet, columns)
+        sources, on_customers = with_customers(sources, self.context, sheet, columns, unused)
+        return rows, sources, findings + on_persons + on_customers
 
     def fitted(self, messages: list[Any]) -> tuple[list[Any], list[str]]:
         """Return as much of a conversation as the base can learn, and the remarks on what it has lost."""
@@ -119,15 +122,14 @@ class UndeclaredExampleMaker(ExampleMaker):
                 return form[: ends[count - 1] + 1], [*remarks, CUT]
         raise Unlearnable(str(reasons[0]))
 
-    def notes(self, sheet: Sheet, rows: Rows, remarks: Counter[str]) -> list[str]:
+    def describe(self, sheet: Sheet, rows: Rows, remarks: Counter[str]) -> Report:
         reads_authors = self.redactor.drops_rare_phrases and sheet.answers.get("author") != "none"
         talks = [example.messages for example in rows.values()]
-        return list(notes_on(sheet, talks, self.encoding.encoder, remarks, reads_authors))
+        return notes_on(sheet, talks, self.encoding.encoder, remarks, reads_authors)
 
-    def warn(self, sheet: Sheet, rows: Rows, held_lines: Sequence[int]) -> None:
+    def warnings(self, sheet: Sheet, rows: Rows, held_lines: Sequence[int]) -> Iterable[str | None]:
         # A custom recipe may use further columns, and cannot declare a task.
-        if self.recipe.is_built_in:
-            warn_of_misreading(sheet, rows, set(held_lines))
+        return misreading_warnings(sheet, rows, set(held_lines)) if self.recipe.is_built_in else ()
 
 
 def without_greeting(messages: list[Any]) -> list[Any] | None:

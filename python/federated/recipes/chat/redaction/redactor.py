@@ -19,6 +19,7 @@ from ...._protect.protection import ExampleProtection, Masking, sparing_codes
 from ...._protect.public import PublicAnswers
 from ...._read import Sheet
 from ...._read.example import Example, Report
+from ...._read.findings import Findings
 from ...._read.sheet import GROUP
 from ...._read.split import Examples
 from ...._workload.declared import answer_key
@@ -64,7 +65,9 @@ class Redactor:
                 notes=[*masking_notes(talks, self.detector, False, can_redact=not self.encoding.spec.is_custom)]
             )
         data = replace(data, trained=[*map(self.stored, data.trained)], held_out=[*map(self.stored, data.held_out)])
-        for_text, for_fields = self.counting(sheet, data) if self.drops_rare_phrases else self.by_row()
+        for_text, for_fields, findings = (
+            self.counting(sheet, data) if self.drops_rare_phrases else (*self.by_row(), Findings())
+        )
         sides = [
             [
                 store(self.encoding, for_fields if for_fields and is_by_field(self.encoding, one) else for_text, one)
@@ -79,28 +82,27 @@ class Redactor:
                 notes += protection.notes(trained, held_out)
         if self.context.redacts and not self.drops_rare_phrases:
             notes.append("Names, rare phrases and rare values are learned too. Only the noise protects them.")
-        return replace(data, trained=sides[0], held_out=sides[1]), Report(notes=list(dict.fromkeys(notes)))
+        return replace(data, trained=sides[0], held_out=sides[1]), Report({}, list(dict.fromkeys(notes)), findings)
 
     def by_row(self) -> tuple[Masking, FieldMasking | None]:
         """Return the protections for free text and for fields in which no row influences another."""
         masking = Masking(self.detector, self.public, self.encoding.spec.declaration)
         return masking, FieldMasking(self.encoding.encoder, masking) if masking.task else None
 
-    def counting(self, sheet: Sheet, data: Examples) -> tuple[Redaction, FieldRedaction | None]:
+    def counting(self, sheet: Sheet, data: Examples) -> tuple[Redaction, FieldRedaction | None, Findings]:
         """Return the protections for free text and for fields that count the training rows."""
         context, (masking, fields) = self.context, self.by_row()
         by_field = [is_by_field(self.encoding, one) for one in (*data.trained, *data.held_out)]
-        found = origins_of(self.encoding, sheet, data)
+        found, findings = origins_of(self.encoding, sheet, data)
         # A site's own model may sign with the site's names.
         names = set[str]() if context.is_tuning else set[str]().union(*(found.authors or {}).values())
         has_limit = context.learns_expected_words and not self.is_private
         text = Redaction(self.encoding.encoder, masking, data.trained, found, names, not all(by_field), has_limit)
-        for warning in text.name_warnings:
-            sheet.warn(warning)
+        findings.warn(*text.name_warnings)
         if not (fields and any(by_field)):
-            return text, None
+            return text, None, findings
         unit = "persons" if sheet.found.get(GROUP) or data.sources.counted else "rows"
-        return text, FieldRedaction(text, data, context.freed_fields, unit)
+        return text, FieldRedaction(text, data, context.freed_fields, unit), findings
 
     def protection_of(self, example: Example) -> ExampleProtection:
         """Return an example's protection. Counts never reach record-level privacy, whichever reading it is given."""
@@ -150,15 +152,17 @@ def store(encoding: ChatEncoding, protection: ExampleProtection, example: Exampl
     return replace(view, protection=protection)
 
 
-def origins_of(encoding: ChatEncoding, sheet: Sheet, data: Examples) -> Origins:
+def origins_of(encoding: ChatEncoding, sheet: Sheet, data: Examples) -> tuple[Origins, Findings]:
     """Find the conversations, persons and authors behind the training rows."""
     lines, originals = [one.line for one in data.trained], [one.original for one in (*data.trained, *data.held_out)]
     sources, column = origins(sheet, originals, lines)
     sources += [list(data.groups)] if data.groups else []
     are_documents = all(one[0]["role"] == "text" for one in data.trained)
-    authors = None if are_documents else author_names(sheet, originals[: len(lines)])
+    authors, findings = (None, Findings()) if are_documents else author_names(sheet, originals[: len(lines)])
+    if column:
+        findings.use(column)
     if authors and (task := encoding.spec.declaration):
         # A declared column of answers may be called "agent".
         authors.pop(sheet.found[answer_key(task.target)], None)
     unit = "persons" if sheet.found.get(GROUP) else "documents" if are_documents else "conversations"
-    return Origins(sources + data.sources.of(lines), unit, column, authors)
+    return Origins(sources + data.sources.of(lines), unit, column, authors), findings

@@ -20,9 +20,10 @@ from ...._read.conversations.messages import problem
 from ...._read.conversations.origins import MIN_IDS, opening_of, origin_of, raw_texts
 from ...._read.conversations.units import EACH_ROW, GROUP_JOINS, NO_UNIT_NOTE, NONE, OPENING, UNIT, fit_key
 from ...._read.example import Example, Message
+from ...._read.findings import Findings
 from ...._read.id_patterns import filled_down
 from ...._read.person_columns import IdColumn
-from ...._read.sheet import FILTER, GROUP
+from ...._read.sheet import GROUP
 from ...._read.split import RowSources
 from ...._util.notes import NoteCode, coded
 from ...._util.text import shell_words
@@ -64,6 +65,7 @@ class ConversationFinder:
         has_epsilon: bool = False,
     ) -> None:
         self.sheet, self.talks, self.columns, self.has_epsilon = sheet, talks, columns, has_epsilon
+        self.findings = Findings()
         self.stored, self.answer = context.layout or {}, sheet.answers.get("conversation")
         # A site that replaces its message log by such a file has to consent again.
         self.is_open = context.layout is None or "role" in self.stored
@@ -73,6 +75,10 @@ class ConversationFinder:
         # A ticket's number repeats more than that of a row.
         self.tickets = sorted((one for one in unused if one.names_tickets), key=lambda one: len(one.counts))
         self.suspects = [one for one in unused if one.may_join_rows]
+
+    def find(self) -> tuple[dict[int, Example], RowSources, Findings]:
+        """Return the examples with their keys, their conversations, and what a site stores and is told of them."""
+        return self.with_split_keys(), self.sources(), self.findings
 
     def sources(self) -> RowSources:
         unit = self.unit
@@ -85,7 +91,7 @@ class ConversationFinder:
         if not fits:
             self.ask(unit, was_settled)
         elif unit == OPENING and not self.answer and self.mixes_openings:
-            self.sheet.warn(
+            self.findings.warn(
                 "some conversations now begin with the same question and answer, so they count as one. To tell them"
                 " apart, export their IDs and add --answer conversation=COLUMN."
             )
@@ -103,7 +109,7 @@ class ConversationFinder:
         self.ask(NONE)
         if self.has_evidence(self.inferred_unit):
             return RowSources(offered_key=self.inferred_unit)
-        self.sheet.notes.append(NO_UNIT_NOTE)
+        self.findings.notes.append(NO_UNIT_NOTE)
         return RowSources()
 
     def group_joins_rows(self) -> bool:
@@ -111,8 +117,8 @@ class ConversationFinder:
         if self.group is None:
             return False
         stored = self.stored.get(GROUP_JOINS) if self.stored.get(BASIS) == self.sheet.layout.get(BASIS) else None
-        self.sheet.layout[GROUP_JOINS] = stored or ("yes" if self.group.name in self.conflicts(NONE)[0] else "no")
-        return self.sheet.layout[GROUP_JOINS] == "yes"
+        self.findings.layout[GROUP_JOINS] = stored or ("yes" if self.group.name in self.conflicts(NONE)[0] else "no")
+        return self.findings.layout[GROUP_JOINS] == "yes"
 
     def column(self, unit: str | None) -> IdColumn | None:
         return None if unit is None or unit in (NONE, OPENING) else column_named(self.sheet, self.columns, unit)
@@ -129,7 +135,7 @@ class ConversationFinder:
         if unit in (None, NONE, OPENING) or self.column(unit):
             return unit
         problem = f'the file no longer has "{unit}", so record-level privacy protects only single rows.'
-        self.sheet.warn(coded(NoteCode.PRIVACY_UNIT, problem))
+        self.findings.warn(coded(NoteCode.PRIVACY_UNIT, problem))
         return None
 
     @cached_property
@@ -190,28 +196,29 @@ class ConversationFinder:
         # If the rows may be single messages, the question about their speakers comes first.
         may_be_log = self.sheet.layout.get(f"{DECIDED}log") == "yes"
         if self.answer == NONE and not was_settled:
-            self.sheet.notes.append(problem)
+            self.findings.notes.append(problem)
         elif self.answer or may_be_log or not choices:
-            self.sheet.warn(coded(NoteCode.PRIVACY_UNIT, problem if self.answer else f"{problem} {EACH_ROW}"))
+            self.findings.warn(coded(NoteCode.PRIVACY_UNIT, problem if self.answer else f"{problem} {EACH_ROW}"))
         else:
             opening = f", or {OPENING} for the first question and answer" if OPENING in choices else ""
             text = f"{evidence}. Which column identifies a conversation? Choose {NONE} if each row is one{opening}."
             warning = coded(NoteCode.PRIVACY_UNIT, f"{problem} {EACH_ROW}")
             # A settled unit stands, or one new row would withhold all other units.
             stops = self.has_epsilon and not was_settled
-            self.sheet.doubt(Question("conversation", text, [*choices, NONE]), warning, stops)
+            self.findings.doubt(Question("conversation", text, [*choices, NONE]), warning, stops)
 
     def record(self, unit: str, is_settled: bool) -> None:
-        sheet = self.sheet
-        sheet.layout.update({UNIT: unit, fit_key(unit): "yes" if is_settled else "no"})
+        findings = self.findings
+        findings.layout.update({UNIT: unit, fit_key(unit): "yes" if is_settled else "no"})
         if column := self.column(unit):
-            sheet.found[f"{FILTER}{column.name}"] = column.name
-            missing_ids.report(sheet, column.name, [line for line, cell in column.cells.items() if not cell])
+            findings.use(column.name)
+            lines = [line for line, cell in column.cells.items() if not cell]
+            findings.warn(missing_ids.warning(self.sheet, column.name, lines))
         if unit != NONE:
             shared = f'"{column.name}"' if column else "first question and answer"
-            sheet.notes.append(f"Rows with the same {shared} are one conversation.")
+            findings.notes.append(f"Rows with the same {shared} are one conversation.")
         elif is_settled:
-            sheet.notes.append("Each row counts as a whole conversation. If not, add --answer conversation=COLUMN.")
+            findings.notes.append("Each row counts as a whole conversation. If not, add --answer conversation=COLUMN.")
 
     def with_split_keys(self) -> dict[int, Example]:
         """Key the examples by the unit with which the site has joined. Only an answer changes that."""
@@ -220,9 +227,9 @@ class ConversationFinder:
             split = unit or next((one.name for one in self.tickets if len(one.counts) >= MIN_IDS), NONE)
         else:
             split = self.stored.get("split", NONE)
-        self.sheet.layout["split"] = split
+        self.findings.layout["split"] = split
         if column := self.column(split):
-            self.sheet.found[f"{FILTER}{column.name}"] = column.name
+            self.findings.use(column.name)
         for line, talk in self.talks.items():
             texts = opening_of(talk.raw) if split == OPENING else raw_texts(talk.raw)
             keyed[line] = replace(talk, key=origin_of([column.cells[line]] if column else [], texts))

@@ -11,27 +11,26 @@ from ...._read.conversations.id_columns import answered_column, column_named
 from ...._read.conversations.origins import MIN_IDS
 from ...._read.conversations.units import COUNTED, NONE, PERSON, PERSON_SPLIT, persons_in
 from ...._read.example import Example
+from ...._read.findings import Findings
 from ...._read.person_columns import CATEGORY_ROWS, IdColumn, names_persons
-from ...._read.sheet import FILTER, GROUP
+from ...._read.sheet import GROUP
 from ...._read.split import RowSources
 from ...._util.text import shell_words, short_list
+from ...context import SiteContext
 from ...persons import person_key
-from ...protocol import RecipeProtocol
 
 
 def with_customers(
-    sources: RowSources, recipe: RecipeProtocol, sheet: Sheet, columns: Mapping[str, IdColumn], unused: list[IdColumn]
-) -> RowSources:
+    sources: RowSources, context: SiteContext, sheet: Sheet, columns: Mapping[str, IdColumn], unused: list[IdColumn]
+) -> tuple[RowSources, Findings]:
     """Add the persons behind the rows to their conversations."""
-    context = recipe.site_context
+    findings = Findings()
     others = [one for one in unused if one.name != sources.conversation_key]
     if context.redacts:
-        sources = with_counted_columns(sources, sheet, columns, others, context.layout)
-    return replace(
-        sources,
-        customer_columns=[one.name for one in others if one.names_customers and one.repeats],
-        rows_per_person=rows_per_person(sheet, columns, others),
-    )
+        sources, findings = with_counted_columns(sources, sheet, columns, others, context.layout)
+    customers = [one.name for one in others if one.names_customers and one.repeats]
+    sizes = rows_per_person(sheet, columns, others)
+    return replace(sources, customer_columns=customers, rows_per_person=sizes), findings
 
 
 def listed_columns(sheet: Sheet, columns: Mapping[str, IdColumn]) -> list[IdColumn]:
@@ -48,28 +47,31 @@ def named_columns(sheet: Sheet, columns: Mapping[str, IdColumn]) -> list[IdColum
 
 
 def with_persons(
-    examples: Mapping[int, Example], recipe: RecipeProtocol, sheet: Sheet, columns: Mapping[str, IdColumn]
-) -> dict[int, Example]:
+    examples: Mapping[int, Example],
+    group: str | None,
+    context: SiteContext,
+    sheet: Sheet,
+    columns: Mapping[str, IdColumn],
+) -> tuple[dict[int, Example], Findings]:
     """Give each example its person. Without a group column, a person who was named at joining is also its key."""
-    group = recipe.group_column(sheet)
-    split = None if group is not None else split_column(sheet, columns, recipe.site_context.layout)
+    split = None if group is not None else split_column(sheet, columns, context.layout)
     column = columns.get(group) if group is not None else split or next(iter(answered_columns(sheet, columns)), None)
     found = dict(examples)
     for line, cell in column.cells.items() if column else ():
         if person := person_key(cell):
             found[line] = replace(found[line], person=person, key=[PERSON, person] if split else found[line].key)
-    return found
+    findings = Findings()
+    if split:
+        findings.layout[PERSON_SPLIT] = split.name
+        findings.use(split.name)
+    return found, findings
 
 
 def split_column(sheet: Sheet, columns: Mapping[str, IdColumn], stored: Mapping[str, str] | None) -> IdColumn | None:
-    """Return and record the column of the customers that are held out whole."""
+    """Return the column of the customers that are held out whole."""
     if stored is None:
-        column = next(iter(named_columns(sheet, columns)), None)
-    else:
-        column = column_named(sheet, columns, stored[PERSON_SPLIT]) if PERSON_SPLIT in stored else None
-    if column:
-        sheet.layout[PERSON_SPLIT] = sheet.found[f"{FILTER}{column.name}"] = column.name
-    return column
+        return next(iter(named_columns(sheet, columns)), None)
+    return column_named(sheet, columns, stored[PERSON_SPLIT]) if PERSON_SPLIT in stored else None
 
 
 def answered_columns(sheet: Sheet, columns: Mapping[str, IdColumn]) -> list[IdColumn]:
@@ -86,7 +88,7 @@ def with_counted_columns(
     columns: Mapping[str, IdColumn],
     unused: Sequence[IdColumn],
     stored: Mapping[str, str] | None,
-) -> RowSources:
+) -> tuple[RowSources, Findings]:
     """Add each row's value in the columns of which a frequent phrase needs several values."""
     named = [one for one in (*named_columns(sheet, columns), columns.get(sheet.found.get(GROUP, ""))) if one]
     earlier = json.loads((stored or {}).get(COUNTED, "[]"))
@@ -97,15 +99,15 @@ def with_counted_columns(
         inferred = [one for one in unused if one.repeats_like_ids or one.name in earlier]
     if sheet.answers.get("conversation") == NONE:
         inferred = [one for one in inferred if not one.names_tickets]
-    if not named and PERSON not in sheet.answers:
-        report(sheet, inferred, unused)
-    sheet.found.update({f"{FILTER}{one.name}": one.name for one in (*named, *inferred)})
+    findings = Findings() if named or PERSON in sheet.answers else findings_on(inferred, unused)
+    findings.use(*(one.name for one in (*named, *inferred)))
     counted = [values_of(one, one in named or one.is_filled or one.names_customers) for one in (*named, *inferred)]
     persons = [one for one in inferred if not one.names_tickets]
     # A restart with any option stores the columns too, so that alone does not show that the owner has seen them.
     certain = [one for one in persons if one.names_customers and (stored is None or one.name in earlier)]
     guessed = [one.name for one in persons if one not in certain]
-    return replace(sources, counted=counted, inferred_persons=[one.name for one in persons], guessed_persons=guessed)
+    names = [one.name for one in persons]
+    return replace(sources, counted=counted, inferred_persons=names, guessed_persons=guessed), findings
 
 
 def rows_per_person(sheet: Sheet, columns: Mapping[str, IdColumn], unused: Sequence[IdColumn]) -> dict[str, int]:
@@ -122,11 +124,12 @@ def values_of(column: IdColumn, joins_missing: bool) -> dict[int, Hashable]:
     return {line: person_key(cell) or ("" if joins_missing else line) for line, cell in column.cells.items()}
 
 
-def report(sheet: Sheet, counted: Sequence[IdColumn], unused: Sequence[IdColumn]) -> None:
-    """Record the counted columns, and ask about those that could be either customers or a category."""
+def findings_on(counted: Sequence[IdColumn], unused: Sequence[IdColumn]) -> Findings:
+    """Name the counted columns, and ask about those that could be either customers or a category."""
+    findings = Findings()
     if names := [one.name for one in counted]:
-        sheet.layout[COUNTED] = json.dumps(names)
-        sheet.notes.append(
+        findings.layout[COUNTED] = json.dumps(names)
+        findings.notes.append(
             f"For redaction, rows with the same {short_list(names, ' or ')} count as one person."
             f" To choose the column, add --answer {PERSON}=COLUMN or {PERSON}={NONE}."
         )
@@ -143,4 +146,6 @@ def report(sheet: Sheet, counted: Sequence[IdColumn], unused: Sequence[IdColumn]
         yes, no = (shell_words("--answer", f"{PERSON}={one}") for one in (name, NONE))
         # With so few customers, counting them would hide nearly every answer, and not counting them would leak.
         stops = name not in names and names_persons(name)
-        sheet.doubt(question, f'"{name}" may identify customers. {problem} Add {yes}, another column, or {no}.', stops)
+        text = f'"{name}" may identify customers. {problem} Add {yes}, another column, or {no}.'
+        findings.doubt(question, text, stops)
+    return findings
