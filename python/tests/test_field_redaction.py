@@ -368,7 +368,7 @@ def test_a_placeholder_is_no_match(read, monkeypatch):
 
     site.recipe.logits_and_labels = always_right
     monkeypatch.setattr(site.recipe.computation, "try_packing", lambda _: None)
-    metrics = site.recipe.session_metrics(None, SimpleNamespace(data=site.examples))
+    metrics = site.recipe.score(None, site.examples.held_out)
     assert (metrics["exact_match"], metrics["token_accuracy"]) == (0, 1)
 
 

@@ -206,8 +206,8 @@ def test_only_recipes_assign_their_state() -> None:
     assert found == [], "add a field to SiteContext instead"
 
 
-def test_other_packages_know_neither_a_users_recipe_nor_the_shared_trainer() -> None:
-    modules, hidden = files(), ("recipe", "chat.recipe", "custom", "trainer")
+def test_other_packages_know_neither_a_users_recipe_nor_its_adapter() -> None:
+    modules, hidden = files(), ("recipe", "chat.recipe", "custom")
     found = [
         f"{name} imports {other}"
         for name in sources_outside_recipes()

@@ -49,7 +49,7 @@ REMEDIES_BY_CAUSE = {
 
 
 @dataclass(frozen=True)
-class Findings:
+class RowFindings:
     """Holds a line for each loss of the new rows. The alerts are those that are clearly larger than at consent."""
 
     alerts: Sequence[str] = ()
@@ -151,7 +151,7 @@ def remedy(kind: Kind, causes: str) -> str:
     return " ".join([REMEDIES[kind], *specific])
 
 
-def compare(rows: CheckedRows, is_new: Array, known: KnownRows) -> Findings:
+def compare(rows: CheckedRows, is_new: Array, known: KnownRows) -> RowFindings:
     alerts, notes, total = [], [], int(is_new.sum())
     for loss in rows.losses:
         affected = rows.affected(loss)
@@ -170,7 +170,7 @@ def compare(rows: CheckedRows, is_new: Array, known: KnownRows) -> Findings:
             alerts.append(f"Warning: {line}")
         elif loss.kind is not Kind.MISSING:
             notes.append(line)
-    return Findings(shortened(alerts), shortened(notes))
+    return RowFindings(shortened(alerts), shortened(notes))
 
 
 def shortened(lines: list[str]) -> list[str]:
@@ -178,16 +178,16 @@ def shortened(lines: list[str]) -> list[str]:
     return [*lines[:MAX_LOSSES], f"The new rows have {more:,} more such losses."] if more > 0 else lines
 
 
-def judge(folder: Folder, reading: Reading) -> tuple[Findings, KnownRows]:
+def judge(folder: Folder, reading: Reading) -> tuple[RowFindings, KnownRows]:
     """Return the findings and what is known afterwards. Without known rows, this reading becomes the baseline."""
     rows = CheckedRows(reading)
     packed = rows.packed()
     if not (stored := load(folder, "known")):
         lost = {loss.key: len(rows.affected(loss)) for loss in rows.losses}
-        return Findings(), KnownRows(len(rows.lines), lost, packed)
+        return RowFindings(), KnownRows(len(rows.lines), lost, packed)
     known = KnownRows(**stored)
     if packed == known.fingerprints:
-        return Findings(notes=known.notes), known
+        return RowFindings(notes=known.notes), known
     is_new = find_new(rows.fingerprints, unpacked(known.fingerprints))
     findings = compare(rows, is_new, known)
     if is_new.sum() >= ENOUGH_TO_PASS and not findings.alerts:
@@ -215,7 +215,7 @@ def doubt_values(folder: Folder, reading: Reading) -> None:
             sheet.doubt_values(loss.column, [one_line(f"{sign} {REMEDIES[loss.kind]}")], total)
 
 
-def record(folder: Folder, reading: Reading) -> Findings:
+def record(folder: Folder, reading: Reading) -> RowFindings:
     """Judge a reading, and keep the findings for fed status."""
     findings, known = judge(folder, reading)
     folder.new_rows.mkdir(exist_ok=True)
@@ -230,8 +230,8 @@ def accept(folder: Folder, reading: Reading) -> None:
     record(folder, reading)
 
 
-def last_findings(folder: Folder) -> Findings:
-    return Findings(**load(folder, "findings"))
+def last_findings(folder: Folder) -> RowFindings:
+    return RowFindings(**load(folder, "findings"))
 
 
 def load(folder: Folder, name: str) -> dict[str, Any]:

@@ -6,7 +6,6 @@ import tempfile
 from collections.abc import Mapping
 from functools import cached_property, partial
 from pathlib import Path
-from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, cast
 
 import numpy as np
@@ -122,7 +121,7 @@ class VersionTrial:
         if not has_only_loss_sums(self.site.settings):
             return recipe_scores(recipe, net, rows)
         # A session's loss allows for the words that redaction never teaches.
-        recipe.session_metrics(net, SimpleNamespace(data=self.examples))
+        recipe.score(net, rows)
         return Scores.of_losses(recipe.evaluated_losses, [recipe.example_weight(one) for one in rows])
 
     def by_predictions(self, *files: Path) -> str | None:

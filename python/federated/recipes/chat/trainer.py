@@ -194,9 +194,12 @@ class ChatTrainer(RecipeTrainer):
     # Scoring
 
     def session_metrics(self, net: Any, task: Task) -> dict[str, float]:
-        examples = [*map(Example.of, task.data.held_out)]
-        score = partial(scoring.example_scores, self, self.computation, self.redactor, net, examples)
-        scores = within_memory(self, net, examples, lambda: list(score()))
+        return self.score(net, [*map(Example.of, task.data.held_out)])
+
+    def score(self, net: Any, examples: Sequence[Example]) -> dict[str, float]:
+        """Return the metrics on these examples, and keep their `evaluated_losses`."""
+        run = partial(scoring.example_scores, self, self.computation, self.redactor, net, examples)
+        scores = within_memory(self, net, examples, lambda: list(run()))
         self.evaluated_losses = scoring.mean_losses(scores, examples)
         return scoring.metrics_of(scores)
 

@@ -60,21 +60,18 @@ class Redactor:
     def protect(self, sheet: Sheet, data: Examples) -> tuple[Examples, Report]:
         """Return the examples as the site stores them, and the consent screen's lines on their protection."""
         if not self.context.masks:
-            talks = (*data.trained, *data.held_out)
-            return data, Report(
-                notes=[*masking_notes(talks, self.detector, False, can_redact=not self.encoding.spec.is_custom)]
-            )
+            talks, can_redact = (*data.trained, *data.held_out), not self.encoding.spec.is_custom
+            return data, Report(notes=[*masking_notes(talks, self.detector, False, can_redact=can_redact)])
         data = replace(data, trained=[*map(self.stored, data.trained)], held_out=[*map(self.stored, data.held_out)])
         for_text, for_fields, findings = (
             self.counting(sheet, data) if self.drops_rare_phrases else (*self.by_row(), Findings())
         )
-        sides = [
-            [
-                store(self.encoding, for_fields if for_fields and is_by_field(self.encoding, one) else for_text, one)
-                for one in side
-            ]
-            for side in (data.trained, data.held_out)
-        ]
+
+        def protected(example: Example) -> Example:
+            protection = for_fields if for_fields and is_by_field(self.encoding, example) else for_text
+            return store(self.encoding, protection, example)
+
+        sides = [[*map(protected, side)] for side in (data.trained, data.held_out)]
         notes: list[str] = []
         for protection in filter(None, (for_text, for_fields)):
             trained, held_out = ([one for one in side if one.protection is protection] for side in sides)
