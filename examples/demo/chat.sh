@@ -138,10 +138,10 @@ run_chat() {
 	chat_fed workload create support --base "$chat_base"
 	say "Answers before training:"
 	chat_ask
-	say "Three shops join, each with different made-up tickets. Four of north's have $chat_planted. North sees:"
+	say "Three shops join, each with different made-up tickets. Four of north's have $chat_planted. North's log has:"
 	for site in $chat_sites; do chat_join "$site"; done
 	chat_wait_for_sites
-	sed -n -e '/ has read /q' -e '1,/^$/s/^/    /p' -e 's/^Warning: /    &/p' \
+	sed -n -e '/ has read /q' -e '/ so far$/d' -e '1,/^$/s/^/    /p' -e 's/^Warning: /    &/p' \
 		-e 's/^  \(Your file\|Redacted\|Rare phrases\)/    \1/p' "$work/north/log"
 	if [ "$dashboard" = yes ]; then fed=$bindir/fed print_dashboard_link; fi
 	chat_train "$1"

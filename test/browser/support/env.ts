@@ -25,7 +25,6 @@ export const env = {
   folder: need('FED_FOLDER'), // has base.safetensors, data/ and examples/
   python: process.env.FED_PYTHON ?? 'python3', // has the Python package's dependencies
   screenshots: process.env.FEDERATED_SCREENSHOTS ?? null, // a directory; without it no pictures are taken
-  readmePicture: process.env.FEDERATED_README_PICTURE === '1',
   chromium: process.env.FED_CHROMIUM ?? '/usr/bin/chromium-headless-shell',
 };
 
