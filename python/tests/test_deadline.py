@@ -52,12 +52,14 @@ def test_only_an_update_of_the_late_island_ends_the_problem(host_id: str, task: 
     assert lateness.problem == problem
 
 
-def test_the_status_reports_lateness_without_an_alert(tmp_path, monkeypatch):
+def test_the_status_reports_lateness_as_an_alert(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
     monkeypatch.setattr(SiteReport, "participation", lambda _: ())
     (site := saved_site("north", file=__file__)).update_status(deadline_problem="it missed the deadline")
     report = SiteReport(site)
-    assert "Warning: it missed the deadline." in report.lines() and not report.alerts
+    assert "Warning: it missed the deadline." in report.lines() and report.alerts == [
+        "Warning: it missed the deadline."
+    ]
 
 
 @pytest.mark.parametrize(

@@ -288,8 +288,7 @@ class SiteReport:
     def member_lines(self) -> Iterator[str]:
         site, members = self.site, self.site.members
         if self.status.deadline_problem and self.status.state is not State.LEFT:
-            # This is no alert, because fed status --check has always succeeded at a site that is merely slow.
-            yield f"Warning: {self.status.deadline_problem.rstrip('.')}."
+            yield self.alert(f"Warning: {self.status.deadline_problem.rstrip('.')}.")
         if self.status.warnings and self.status.state is not State.LEFT:
             yield from self.status.warnings
             yield f"To add an option, run fed join --resume {site.name} with it."
