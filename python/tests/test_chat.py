@@ -170,7 +170,7 @@ def test_a_subclass_can_add_options_but_cannot_seem_to_redact():
 
 
 class Polite(Chat):
-    options = {**Chat.options, "longest": 5}  # noqa: RUF012
+    options = {**Chat.options, "max_length": 5}  # noqa: RUF012
 
     def render(self, messages, asks):
         return super().render([said("system", "Be brief"), *messages], asks)
@@ -433,7 +433,7 @@ def test_a_bad_line_is_left_out_with_its_reason(account, line, reason):
 
 def test_the_length_is_limited_by_the_base(base):
     talk = [TALK[0], said("assistant", "7" * 700)]
-    assert str(chat_on(base(TOOLS), longest=2000).encoding.length_problem(talk)).endswith(
+    assert str(chat_on(base(TOOLS), max_length=2000).encoding.length_problem(talk)).endswith(
         "the base model's context length is 600"
     )
 

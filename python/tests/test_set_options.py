@@ -108,7 +108,8 @@ def test_other_workloads_change_only_what_they_have(server, base, tmp_path):
         return server._coordinator.rows("workloads", name=name)[0]["training"]
 
     first = {"recipe": "chat", "base": server.create("revision-1", "chat", base=str(base)).training["base"]}
-    server._coordinator.call("set_training", workload_id=server._coordinator.workload_id("revision-1"), training=first)
+    old = first | {"options": {"longest": 99}}
+    server._coordinator.call("set_training", workload_id=server._coordinator.workload_id("revision-1"), training=old)
     server.set_options("revision-1", max_length=64)
     assert stored("revision-1") == first | {"options": {"max_length": 64}}
     with pytest.raises(FederatedError, match="declares no task"):

@@ -121,7 +121,7 @@ def test_only_the_migration_names_a_release() -> None:
     found = [
         f"{path.relative_to(ROOT)}:{number}"
         for path in (*ROOT.rglob("*.py"), *ROOT.rglob("*.sql"))
-        if path not in (ROOT / "_site/migrate.py", ROOT / "_version.py")
+        if path not in (ROOT / "_site/migrate.py", ROOT / "_workload/migrate.py", ROOT / "_version.py")
         for number, line in enumerate(path.read_text().splitlines(), 1)
         if release.search(line)
     ]

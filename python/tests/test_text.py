@@ -148,7 +148,7 @@ def test_the_pooling_of_sentence_transformers_is_stored(server, tmp_path):
     base = write_base(tmp_path / "base", "bert")
     (base / "1_Pooling").mkdir()
     (base / "1_Pooling/config.json").write_text('{"pooling_mode_cls_token": true, "pooling_mode_mean_tokens": false}')
-    training = server.create("pooled-by-cls", "text", base=str(base), labels=LABELS, longest=9).training
+    training = server.create("pooled-by-cls", "text", base=str(base), labels=LABELS, max_length=9).training
     assert training["options"] == {"labels": LABELS, "max_length": 9, "pooling": "cls"}
     assert str(tmp_path) not in json.dumps(training)
 

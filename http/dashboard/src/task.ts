@@ -30,8 +30,8 @@ export function inputsOf(training: Training): string[] {
 }
 
 function maxLengthWords({ recipe, base, options }: Training): string {
-  // A workload stores this option under the name that its owner used.
-  const given = options?.longest ?? options?.max_length;
+  // A workload of version 0.3.0 keeps the old name, on which its sites' consent depends.
+  const given = options?.max_length ?? options?.longest;
   if (typeof given === 'number') return `${formatCount(given)} tokens`;
   const tokens = base && DEFAULT_MAX_LENGTH[recipe];
   return tokens ? `${formatCount(tokens)} tokens (default)` : '';

@@ -7,14 +7,14 @@ from collections.abc import Mapping
 from contextlib import nullcontext
 from typing import Any
 
+from .._workload.migrate import OLD_MAX_LENGTH
 from .._workload.schema import new_schema
 from .._workload.training import Input, TrainingSpec
 from ..errors import FederatedError
 from .base_transfer.download import download_base, is_missing
 from .connections.coordinator import Coordinator
 
-LENGTH_OPTIONS = ("max_length", "longest")
-CHANGEABLE_OPTIONS = (*LENGTH_OPTIONS, "system", "schema")
+CHANGEABLE_OPTIONS = ("max_length", "system", "schema")
 
 
 class OptionChange:
@@ -23,7 +23,6 @@ class OptionChange:
     def __init__(self, coordinator: Coordinator, workload_id: int, options: Mapping[str, Any]) -> None:
         from ..recipes import recipe_of
         from ..recipes.creation import check_limits
-        from ..recipes.trainer import renamed
 
         self.coordinator, self.workload_id = coordinator, workload_id
         (workload,) = coordinator.rows("workloads", id=workload_id)
@@ -36,9 +35,7 @@ class OptionChange:
         # This refuses another user or an active session before the base is downloaded.
         self.outdated_sites = self.store({})
         present = recipe_of(training)
-        # The limit has two names, "max_length" and "longest".
-        options = renamed(options, present.options)
-        self.recipe = recipe_of({**training, "options": {**renamed(present.spec.options, present.options), **options}})
+        self.recipe = recipe_of({**training, "options": {**present.spec.options, **options}})
         self.old_values = {name: present.given[name] for name in options if options[name] != present.given[name]}
         self.new_values = {name: options[name] for name in self.old_values}
         if self.new_values:
@@ -48,9 +45,10 @@ class OptionChange:
 
     def apply(self) -> list[str]:
         """Store the options, and return the sites that must consent again."""
-        # A workload may have the limit under its other name. An empty system message is stored as none.
-        aliases = dict.fromkeys(LENGTH_OPTIONS if self.new_values.keys() & LENGTH_OPTIONS else ())
-        return self.store(aliases | {name: value or None for name, value in self.new_values.items()})
+        # A site of an earlier release refuses a workload that has the limit under both of its names.
+        removed = {OLD_MAX_LENGTH: None} if "max_length" in self.new_values else {}
+        # An empty system message is stored as none.
+        return self.store(removed | {name: value or None for name, value in self.new_values.items()})
 
     def store(self, options: dict[str, Any]) -> list[str]:
         return list(self.coordinator.call("set_options", workload_id=self.workload_id, options=options))

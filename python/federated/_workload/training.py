@@ -13,6 +13,7 @@ from typing import Any
 
 from ..errors import FederatedError
 from .declaration import Declaration
+from .migrate import migrated_options
 
 # What the updates of a regression can also hold if it is adjusted for site.
 ADJUSTED_CONTENTS = ("adjusted_sums", "residual_sums")
@@ -226,6 +227,8 @@ class TrainingSpec:
     def parse(cls, training: Mapping[str, Any] | None) -> TrainingSpec:
         given = training or {}
         parts: dict[str, Any] = {key: given.get(key) or {} for key in ("options", "config", "base", "privacy")}
+        if given.get("recipe") in DESCRIPTORS:
+            parts["options"] = migrated_options(parts["options"])
         parts |= {"adapter": given.get("adapter"), "is_adjusted": bool(given.get("adjusted"))}
         parts |= {key: given.get(key) for key in ("public_examples", "answer")}
         return cls(given.get("recipe") or "", given.get("recipe_revision", 1), **parts)

@@ -11,6 +11,7 @@ from .._bases import describe
 from .._read.sheet import FileLine, Row, Sheet
 from .._read.split import Examples, split
 from .._version import REQUIRES_FED
+from .._workload.migrate import OLD_MAX_LENGTH, migrated_options
 from .._workload.training import DESCRIPTORS, TrainingSpec, descriptor_named
 from ..errors import NEEDED, FederatedError
 from .context import SiteContext
@@ -114,10 +115,12 @@ def schema_of(training: Mapping[str, Any]) -> Schema:
 
 def new_training(recipe: str, **options: Any) -> dict[str, Any]:
     """The `training` of a new workload with the newest revision of a recipe. A base model is added as "base"."""
-    from .trainer import RecipeTrainer, renamed
+    from .trainer import RecipeTrainer
 
     found = recipe_class(recipe)
-    stored = found.stored_options(options) if issubclass(found, RecipeTrainer) else renamed(options, found.options)
+    if migrated_options(options, found.options) != options:
+        raise FederatedError(f'the option "{OLD_MAX_LENGTH}" has been removed; use max_length')
+    stored = found.stored_options(options) if issubclass(found, RecipeTrainer) else options
     training = {
         "recipe": recipe,
         "recipe_revision": found.recipe_revision,

@@ -137,7 +137,7 @@ def creation_notes(recipe: RecipeProtocol) -> Iterator[str]:
 
 def check_limits(recipe: RecipeProtocol) -> None:
     """Refuse a max_length or system message with which no example fits, and warn of a limit beyond the base's."""
-    trainer, limit = cast(Any, recipe), recipe.given.get("longest") or recipe.given["max_length"]
+    trainer, limit = cast(Any, recipe), recipe.given["max_length"]
     if not recipe.spec.descriptor.generates_text:
         context = trainer.tokenizer.model_max_length
     else:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, Self
@@ -21,6 +21,7 @@ from .._read.parsing.numbers import is_missing
 from .._read.sheet import GROUP, NO_GROUP
 from .._read.split import Examples, split
 from .._util.progress import progress
+from .._workload.migrate import migrated_options
 from .._workload.training import TrainingSpec
 from ..errors import FederatedError
 from .clipping import Descent, clipped_sum, trainable
@@ -33,21 +34,13 @@ from .placement import Placement
 from .protocol import RecipeProtocol, copy_of
 
 
-def renamed(given: Mapping[str, Any], known: Collection[str]) -> dict[str, Any]:
-    """Return the options under the names that a recipe has for them: "longest" and "max_length" are synonyms."""
-    if given.keys() >= {"longest", "max_length"} and not {"longest", "max_length"} <= set(known):
-        raise FederatedError('the option "longest" is an alias of "max_length"; give only max_length')
-    other = {"longest": "max_length", "max_length": "longest"}
-    return {other[name] if name not in known and other.get(name) in known else name: given[name] for name in given}
-
-
 class RecipeTrainer(RecipeProtocol):
     """Implements the protocol, except `build`, `examples`, `show` and `example_losses`."""
 
     @classmethod
     def stored_options(cls, options: Mapping[str, Any]) -> dict[str, Any]:
         """Return the options of a new workload as the coordinator stores them."""
-        return renamed(options, cls.options)
+        return dict(options)
 
     def __init__(self, training: Mapping[str, Any]) -> None:
         self.training, self.spec = training, TrainingSpec.parse(training)
@@ -55,7 +48,7 @@ class RecipeTrainer(RecipeProtocol):
             raise FederatedError(reason)
         if absent := self.spec.descriptor.absent_options:
             vars(self)["options"] = {name: value for name, value in self.options.items() if name not in absent}
-        given = renamed(training.get("options", {}), self.options)
+        given = migrated_options(self.spec.options, self.options)
         unknown = sorted(set(given) - set(self.options))
         lacking = sorted(name for name, value in self.options.items() if value is None and name not in given)
         if unknown or lacking:

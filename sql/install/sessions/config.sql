@@ -187,7 +187,7 @@ BEGIN
 			RAISE EXCEPTION USING
 				ERRCODE = 'invalid_parameter_value',
 				MESSAGE = format('config key "%s" is not known', item.key),
-				HINT = CASE WHEN item.key IN ('max_length', 'longest', 'system')
+				HINT = CASE WHEN item.key IN ('max_length', 'system')
 					THEN format('It is an option of the workload. Its owner can change it with'
 								' "fed workload set WORKLOAD --option %s=VALUE".', item.key)
 					ELSE coalesce('Did you mean "' || federated.similar_config_key(item.key) || '"?',

@@ -94,7 +94,7 @@ class TextPredictor(BaseTextPredictor):
 
         super().__init__(training, net)
         self.tokenizer, options = tokenizer, self.spec.options
-        max_length = options.get("max_length") or options.get("longest") or MAX_LENGTH
+        max_length = options.get("max_length") or MAX_LENGTH
         self.max_length = min(tokenizer.model_max_length, max_length)
 
     def logits(self, texts: Sequence[str]) -> Any:

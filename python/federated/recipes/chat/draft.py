@@ -114,7 +114,7 @@ def read_task(
         print_violations(sheet)
         raise FederatedError(f'no row of "{sample}" can be used: {causes[0]}')
     task, loop_notes = drafted_loops(recipe.encoding, task, talks)
-    if not options.keys() & {"max_length", "longest"}:
+    if "max_length" not in options:
         needed = max(MIN_LENGTH, sorted(lengths.values())[math.ceil(COVERAGE * len(lengths)) - 1])
         options["max_length"] = int(min(2 ** math.ceil(math.log2(needed)), recipe.encoding.context_length))
     notes = [f"Left out: {cause}" for cause in causes]

@@ -75,9 +75,7 @@ class ChatEncoding:
 
     @property
     def max_length(self) -> int:
-        return int(
-            self.spec.options.get("max_length") or self.model.given.get("longest") or self.model.given["max_length"]
-        )
+        return int(self.model.given["max_length"])
 
     @cached_property
     def context_length(self) -> float:

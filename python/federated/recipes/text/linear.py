@@ -30,7 +30,7 @@ INTERCEPT_RATE = 0.05
 CENTRED_SHARE = 0.5
 PRIVATE_RATE = 0.001
 PUBLIC_EPOCHS = 20
-ENCODER_OPTIONS = ("rank", "max_length", "longest", "pooling", "load_in_4bit")
+ENCODER_OPTIONS = ("rank", "max_length", "pooling", "load_in_4bit")
 
 
 class NgramNetwork(nn.Module):
