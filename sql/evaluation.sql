@@ -63,6 +63,14 @@ FROM federated.events WHERE session_id = :'counts' AND kind = 'round_closed' ORD
 SELECT m AS metrics, federated.accuracy_interval(m), federated.evaluation_text(m)
 FROM unnest(ARRAY['{"accuracy": 0.5, "num_examples": 100}', '{"accuracy": 1, "num_examples": 10}', '{"accuracy": 0, "num_examples": 1}',
 				  '{"accuracy": 86.5, "num_examples": 38}', '{"accuracy": 0.5}', '{"loss": 0.000012345678, "mae": 123456.7, "num_examples": 7}']::jsonb[]) m;
+-- Documents and views have the interval beside each evaluation, because clients only print it
+SELECT jsonb_path_query_array(d, '$.rounds[*].accuracy_interval') AS rounds,
+	   jsonb_path_query_array(d, '$.participants[*].accuracy_interval') AS participants,
+	   jsonb_path_query_array(d, '$.participants[*].result_accuracy_interval') AS of_result
+FROM (SELECT federated_session(:'counts')::jsonb) document (d);
+SELECT view, test.run_as('regress_viewer', format(
+	'SELECT json_agg(accuracy_interval) FROM federated_api.%I WHERE %I = %L AND accuracy_interval IS NOT NULL', view, key, :'counts'))
+FROM (VALUES ('sessions', 'id'), ('versions', 'session_id'), ('events', 'session_id')) views (view, key);
 
 -- A later session does not change what was published
 SELECT result_version_id AS published FROM federated.sessions WHERE id = :'counts' \gset

@@ -66,6 +66,10 @@ UPDATE federated.model_versions SET metrics = '{"accuracy": 0.5, "num_examples":
 WHERE id = :result;
 SELECT line FROM string_to_table(federated_model_card(:result), E'\n') line WHERE line ~ 'ccuracy (is )?0|noisy, and';
 SELECT jsonb_path_query_array(federated_statement(:result), 'strict $.**.accuracy_interval') AS intervals;
+SELECT federated_session(v.session_id)::jsonb @? 'strict $.** ? (@.accuracy_interval.type() == "array")' AS in_document,
+	   v.accuracy_interval AS of_version, s.accuracy_interval AS of_session,
+	   (SELECT count(e.accuracy_interval) FROM federated_api.events e WHERE e.session_id = s.id) AS in_events
+FROM federated_api.versions v JOIN federated_api.sessions s ON s.id = v.session_id WHERE v.version_id = :result;
 
 -- A session that received nothing costs nothing
 SELECT test.start('unused', :workload, 4, '{"epsilon_budget": 2, "make_current": "always"}') AS unused \gset

@@ -105,7 +105,8 @@ fed_cell_metrics(const json_t *row, const char *key, bool is_brief, char *out)
 	if (is_brief)
 		fed_describe_main_metric(json_object_get(row, key), is_noisy, out, FED_CELL_SIZE);
 	else
-		fed_describe_evaluation(json_object_get(row, key), is_noisy, out, FED_CELL_SIZE);
+		fed_describe_evaluation(json_object_get(row, key), json_object_get(row, FED_ACCURACY_INTERVAL), is_noisy, out,
+								FED_CELL_SIZE);
 }
 
 void

@@ -73,8 +73,8 @@ say_accepted(const FedTask *task, const FedSpool *spool)
 	const char *evaluated = task->evaluate_only ? "; evaluation: " : "; before training: ";
 	json_t	   *metrics = json_loads(spool->metrics, 0, NULL);
 
-	fed_describe_metrics(json_object_get(metrics, "evaluation"), task->record_noise > 0, before, sizeof(before));
-	fed_describe_metrics(json_object_get(metrics, "training"), false, during, sizeof(during));
+	fed_describe_metrics(json_object_get(metrics, "evaluation"), NULL, task->record_noise > 0, before, sizeof(before));
+	fed_describe_metrics(json_object_get(metrics, "training"), NULL, false, during, sizeof(during));
 	if (!task->evaluate_only)
 		snprintf(sent, sizeof(sent), ", %zu bytes as %s", spool->delta.len, fed_encoding_name(spool->encoding));
 	/* With record-level privacy, the weight 1 is sent in place of the count. */

@@ -7,24 +7,21 @@
 #include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
-#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/json.h"
 #include "common/text.h"
 
-/* Appends the 95% Wilson score interval of a proportion. */
+/* Appends the coordinator's interval, which is an array of its two ends, or null. */
 static void
-append_interval(double share, double examples, char *out, size_t size)
+append_interval(const json_t *interval, char *out, size_t size)
 {
-	const double z = 1.96;
-	double		centre = examples * share + z * z / 2;
-	double		radius = z * sqrt(examples * share * (1 - share) + z * z / 4);
 	size_t		used = strlen(out);
 
-	snprintf(out + used, size - used, " (95%% CI %.3f to %.3f)", fmax(0, centre - radius) / (examples + z * z),
-			 (centre + radius) / (examples + z * z));
+	if (json_array_size(interval) == 2)
+		snprintf(out + used, size - used, " (95%% CI %.3f to %.3f)", json_number_value(json_array_get(interval, 0)),
+				 json_number_value(json_array_get(interval, 1)));
 }
 
 static bool
@@ -36,7 +33,7 @@ is_count(const char *name)
 
 /* Loss and accuracy need no label, because their mean by examples is the pooled figure. */
 void
-fed_describe_evaluation(const json_t *metrics, bool is_noisy, char *out, size_t size)
+fed_describe_evaluation(const json_t *metrics, const json_t *interval, bool is_noisy, char *out, size_t size)
 {
 	const char *basis = "";
 	double		cases;
@@ -47,7 +44,7 @@ fed_describe_evaluation(const json_t *metrics, bool is_noisy, char *out, size_t 
 			 json_object_get(metrics, "r2"))
 		basis = "mean over Islands: ";
 	snprintf(out, size, "%s%s", json_object_get(metrics, "auc_is_mean") ? "mean AUC, others " : "", basis);
-	fed_describe_metrics(metrics, is_noisy, out + strlen(out), size - strlen(out));
+	fed_describe_metrics(metrics, interval, is_noisy, out + strlen(out), size - strlen(out));
 }
 
 static const char *
@@ -85,9 +82,8 @@ fed_describe_main_metric(const json_t *metrics, bool is_noisy, char *out, size_t
 
 /* The count comes first, as a long line is cut. */
 void
-fed_describe_metrics(const json_t *metrics, bool is_noisy, char *out, size_t size)
+fed_describe_metrics(const json_t *metrics, const json_t *interval, bool is_noisy, char *out, size_t size)
 {
-	double		effective = json_number_value(json_object_get(metrics, "effective_examples"));
 	double		examples = json_number_value(json_object_get(metrics, FED_NUM_EXAMPLES));
 	const char *name;
 	json_t	   *value;
@@ -106,8 +102,8 @@ fed_describe_metrics(const json_t *metrics, bool is_noisy, char *out, size_t siz
 		if (!json_is_number(value) || size - used < 2 || is_count(name))
 			continue;
 		snprintf(out + used, size - used, "%s%s %.4g", used > 0 ? ", " : "", name, number);
-		if (strcmp(name, "accuracy") == 0 && examples >= 1 && number >= 0 && number <= 1)
-			append_interval(number, effective >= 1 ? effective : examples, out, size);
+		if (strcmp(name, "accuracy") == 0)
+			append_interval(interval, out, size);
 	}
 }
 
@@ -125,8 +121,8 @@ parse_participant(const json_t *object, bool is_noisy, FedParticipant *out)
 	/* With record-level privacy, every Island reports the weight 1 in place of its count. */
 	if (!is_noisy)
 		fed_json_int(object, "total_samples", &out->total_samples);
-	fed_describe_metrics(evaluation != NULL ? evaluation : metrics, is_noisy,
-					 out->metrics, sizeof(out->metrics));
+	fed_describe_metrics(evaluation != NULL ? evaluation : metrics, json_object_get(object, FED_ACCURACY_INTERVAL),
+						 is_noisy, out->metrics, sizeof(out->metrics));
 }
 
 /* The newest evaluation. A round that trains evaluates the model that the round before it made. */
@@ -141,7 +137,8 @@ parse_evaluation(const json_t *rounds, bool is_noisy, char *out, size_t size)
 		char		words[240];
 		int64_t		number = 0;
 
-		fed_describe_evaluation(json_object_get(round, "evaluation"), is_noisy, words, sizeof(words));
+		fed_describe_evaluation(json_object_get(round, "evaluation"), json_object_get(round, FED_ACCURACY_INTERVAL),
+								is_noisy, words, sizeof(words));
 		fed_json_int(round, "round", &number);
 		if (kind != NULL && strcmp(kind, "train") == 0 && number > 0)
 			number--;

@@ -56,11 +56,17 @@ extern void fed_session_free(FedSession *session);
 /* As its server has it. NULL, and *gone, if that has no such session; NULL without it if nobody knows just now. */
 extern FedSession *fed_find_session(FedTransport *t, const char *id, bool *gone);
 
-/* The numbers of a flat object as "name value", commas between; "" if it has none, or has record-level noise. */
-extern void fed_describe_metrics(const json_t *metrics, bool is_noisy, char *out, size_t size);
+/* The key that the coordinator puts beside an evaluation. */
+#define FED_ACCURACY_INTERVAL "accuracy_interval"
+
+/*
+ * Lists the numbers of a flat object as "name value", and the accuracy with its interval unless that is NULL. The text
+ * is empty if the object has no numbers, or has record-level noise.
+ */
+extern void fed_describe_metrics(const json_t *metrics, const json_t *interval, bool is_noisy, char *out, size_t size);
 
 /* Describes the evaluation of several Islands, and says whether it is pooled or a mean. */
-extern void fed_describe_evaluation(const json_t *metrics, bool is_noisy, char *out, size_t size);
+extern void fed_describe_evaluation(const json_t *metrics, const json_t *interval, bool is_noisy, char *out, size_t size);
 
 /* Describes only the main metric of such an evaluation, for a narrow column. */
 extern void fed_describe_main_metric(const json_t *metrics, bool is_noisy, char *out, size_t size);

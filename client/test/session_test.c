@@ -110,40 +110,20 @@ test_metrics(void)
 	check(shows(", \"rounds\": [{\"round\": 2, \"kind\": \"train\", \"evaluation\": {\"loss\": 0.25, \"accuracy\": 0.5}},"
 				" {\"round\": 3, \"kind\": \"train\", \"evaluation\": {}}]", "[after round 1: loss 0.25, accuracy 0.5]"),
 		  "a round that trains evaluates the model of the round before");
-	check(shows(", \"rounds\": [{\"round\": 3, \"kind\": \"evaluate\", \"evaluation\": {\"accuracy\": 0.5, \"num_examples\": 100}}]",
+	check(shows(", \"rounds\": [{\"round\": 3, \"kind\": \"evaluate\", \"evaluation\": {\"accuracy\": 0.5, \"num_examples\": 100},"
+				" \"accuracy_interval\": [0.404, 0.596]}]",
 				"[after round 3: 100 examples, accuracy 0.5 (95% CI 0.404 to 0.596)]"), "the final evaluation, with its count and interval");
-	check(shows(", \"rounds\": [{\"round\": 1, \"kind\": \"train\", \"evaluation\": {\"accuracy\": 86, \"num_examples\": 1}}]",
+	check(shows(", \"rounds\": [{\"round\": 1, \"kind\": \"train\", \"evaluation\": {\"accuracy\": 86, \"num_examples\": 1},"
+				" \"accuracy_interval\": null}]",
 				"[after round 0: 1 example, accuracy 86]"), "a percentage has no interval");
 	check(shows(", \"privacy\": {\"mode\": \"record\"},"
 				" \"rounds\": [{\"round\": 3, \"kind\": \"evaluate\", \"evaluation\": {\"accuracy\": 0.5, \"num_examples\": 44}}]",
 				""), "a noisy accuracy is left to the judgement, which has its interval");
 }
 
-/* SQL, the Python package and the dashboard are tested against the same vectors. */
-static void
-test_wilson_intervals(void)
-{
-	json_t	   *file = json_load_file("../test/vectors/wilson.json", 0, NULL);
-	json_t	   *vectors = json_object_get(file, "vectors");
-
-	check(json_array_size(vectors) > 0, "the Wilson intervals are read");
-	for (size_t i = 0; i < json_array_size(vectors); i++)
-	{
-		const json_t *vector = json_array_get(vectors, i);
-		char		line[240];
-		const char *interval;
-
-		fed_describe_metrics(json_object_get(vector, "metrics"), false, line, sizeof(line));
-		interval = strstr(line, " (95%");
-		check(strcmp(interval == NULL ? "" : interval, fed_json_text(vector, "text")) == 0, line);
-	}
-	json_decref(file);
-}
-
 int
 main(void)
 {
-	test_wilson_intervals();
 	test_metrics();
 	test_missing();
 	check(says("", "", ""), "a server that says nothing of privacy");

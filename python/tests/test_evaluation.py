@@ -60,11 +60,12 @@ def test_a_count_is_a_positive_integer(desk: Any) -> None:
 
 def test_a_count_is_shown_with_the_metrics() -> None:
     row = {"round": 2, "version_id": 7, "accuracy": 0.5, "num_examples": 100, "held_out_loss": 1.5}
-    assert words(row) == "accuracy 0.5 (95% CI 0.404 to 0.596) on 100 examples  held_out_loss 1.5"
+    assert words(row, [0.404, 0.596]) == "accuracy 0.5 (95% CI 0.404 to 0.596) on 100 examples  held_out_loss 1.5"
     assert words({"accuracy": 86.5, "num_examples": 1}) == "accuracy 86.5 on 1 example"
     document = {"name": "n", "status": "training", "reason": None, "current_round": 3, "total_rounds": 3}
+    document["rounds"] = [{"base_version_id": 7, "state": "closed", "accuracy_interval": [0.404, 0.596]}]
     page = picture({**document, "participants": []}, Table([row]))
-    assert "after round 2: accuracy 0.5 (95% CI" in page and page.count("<polyline") == 2
+    assert "after round 2: accuracy 0.5 (95% CI 0.404 to 0.596)" in page and page.count("<polyline") == 2
     page = picture({**document, "participants": [], "privacy": {"mode": "record"}}, Table([row]))
     assert "accuracy 0.5" not in page and "95% CI" not in page
 

@@ -309,7 +309,7 @@ def test_a_hidden_count_is_not_shown(coordinator, samples, mode):
     document["privacy"], (north,) = {"mode": mode}, document["participants"]
     north.update(total_samples=samples, rounds_completed=None)
     line = next(line for line in shown(coordinator, f"session show {ID}") if "north" in line)
-    for text in line, card(north, document), words({"samples": samples}, is_noisy):
+    for text in line, card(north, document), words({"samples": samples}, is_noisy=is_noisy):
         assert ("sample" in text) == (samples == 40) and "round" not in text
 
 

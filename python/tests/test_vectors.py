@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from federated._client.display import confidence
 from federated._commands.invite import Invitation
+from federated._util.statistics.intervals import wilson
 
 VECTORS = Path(os.environ.get("FEDERATED_TREE", Path(__file__).parents[2]), "test/vectors")
 
@@ -27,6 +27,9 @@ def test_invitation(vector: dict[str, Any]) -> None:
     assert all(f"\n{command}\n" in message for command in (*vector["install"], vector["join"]))
 
 
-@pytest.mark.parametrize("vector", vectors("wilson"), ids=lambda vector: str(vector["metrics"]))
+@pytest.mark.parametrize(
+    "vector", [one for one in vectors("wilson") if one["interval"]], ids=lambda one: str(one["metrics"])
+)
 def test_wilson_interval(vector: dict[str, Any]) -> None:
-    assert "".join(confidence(vector["metrics"], name) for name in vector["metrics"]) == vector["text"]
+    figure = wilson(vector["metrics"]["accuracy"], vector["metrics"]["num_examples"])
+    assert [figure["low"], figure["high"]] == pytest.approx(vector["interval"], abs=1e-12)

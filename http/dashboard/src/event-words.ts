@@ -3,7 +3,7 @@ import { withoutSql } from './advice';
 import { evaluationWords, roundEvaluationWords } from './evaluation';
 import { priceWords } from './credit-words';
 import { formatCount, formatCredits, formatDuration, formatEpsilon, formatMetric, humanize, listWords, plural } from './format';
-import type { ChainVerdict, FedEvent, Metrics, Price } from './types';
+import type { ChainVerdict, FedEvent, Interval, Metrics, Price } from './types';
 
 export const AMOUNTS = [
   'agreed', 'attempt', 'credits', 'delta', 'divisor', 'epsilon', 'from', 'from_version', 'max_samples', 'n', 'needed',
@@ -15,12 +15,12 @@ type Word = 'dp_mode' | 'holder' | 'host_id' | 'kind' | 'message' | 'problem' | 
 
 // As the server wrote it: an event has those of its kind.
 type Detail = Partial<Record<(typeof AMOUNTS)[number], number | null>> &
-  Record<Word, string> & { evaluation?: Metrics | null; metrics?: Metrics | null; islands?: string[] | null; revealers: number[] | null; price: Price | null };
+  Record<Word, string> & { evaluation?: Metrics | null; metrics?: Metrics | null; interval?: Interval; islands?: string[] | null; revealers: number[] | null; price: Price | null };
 
 const because = (d: Detail): string => (d.reason ? `: ${withoutSql(d.reason)}` : '');
 
-const metrics = (values: Metrics | null | undefined, isNoisy = false): string => {
-  const words = evaluationWords(values ?? {}, 3, isNoisy);
+const metrics = (d: Detail, isNoisy = false): string => {
+  const words = evaluationWords(d.metrics ?? {}, d.interval, 3, isNoisy);
   return words && `: ${words}`;
 };
 
@@ -80,14 +80,14 @@ export const WORDS: Record<string, (d: Detail, actor: string, isNoisy: boolean) 
   round_frozen: (d) => `${roundOf(d)}: aggregating ${plural(d.updates, d.kind === 'evaluate' ? 'result' : 'update')}${d.without_turn ? `; ${plural(d.without_turn, 'Island')} got no turn` : ''}`,
   round_closed: (d, _actor, isNoisy) =>
     `${roundOf(d)} closed${d.samples && !isNoisy ? ` with ${plural(d.samples, 'sample')}` : ''}` +
-    (d.round == null ? '' : roundEvaluationWords(d.round, d.evaluation ?? {}, 3, isNoisy)),
+    (d.round == null ? '' : roundEvaluationWords(d.round, d.evaluation ?? {}, d.interval, 3, isNoisy)),
   model_received: (d) => `Received the parent coordinator’s model for ${d.kind === 'evaluate' ? 'the final evaluation' : `round ${count(d.upper_round)}`}`,
   round_extended: (d) => `${roundOf(d)} extended${d.updates == null || d.needed == null ? '' : `: only ${d.updates} of ${d.needed} required ${LACKING[d.secagg_state] ?? 'updates'} received`}`,
   update_accepted: (d, actor, isNoisy) => `${actor} sent its update for round ${count(d.round)}${samples(d, isNoisy)}`,
   evaluation_accepted: (d, actor, isNoisy) => `${actor} sent its evaluation${samples(d, isNoisy)}`,
   updates_lost: (d) => `${roundOf(d)}: ${plural(d.updates, 'update')} lost in a crash and requested again`,
   metric_missing: (d) => `${roundOf(d)}: ${d.problem}`,
-  version_published: (d, _actor, isNoisy) => `Version ${count(d.version)} published${metrics(d.metrics, isNoisy)}`,
+  version_published: (d, _actor, isNoisy) => `Version ${count(d.version)} published${metrics(d, isNoisy)}`,
   clock_set_back: (d) => `The coordinator's clock was set back by ${duration(d.seconds)}; deadlines and heartbeats were corrected`,
   downtime_credited: (d) => `The coordinator was down for ${duration(d.seconds)}; deadlines were extended accordingly`,
   outage_noticed: (d) => `Deadlines and heartbeat timeouts are temporarily suspended${because(d)}`,
@@ -98,7 +98,7 @@ export const WORDS: Record<string, (d: Detail, actor: string, isNoisy: boolean) 
   version_untagged: (d, actor) => `${actor} removed the tag "${d.tag}" from version ${count(d.version)}`,
   held_out_set: (d, actor) => d.metrics?.creator_test_rows
     ? `${actor} recorded a test of version ${count(d.version)}`
-    : `${actor} evaluated version ${count(d.version)} on held-out data${metrics(d.metrics)}`,
+    : `${actor} evaluated version ${count(d.version)} on held-out data${metrics(d)}`,
   version_deleted: (d, actor) => `${actor} deleted the weights of version ${count(d.version)}`,
   credits_reserved: (d) => `${credits(d.credits)} reserved for this session`,
   credits_paid: (d) => `${roundOf(d)}: ${credits(d.credits)} paid for ${plural(d.updates, 'update')}`,
@@ -130,7 +130,7 @@ const plain = (value: unknown): string =>
 
 export function eventText(event: FedEvent, isNoisy = false): string {
   const words = WORDS[event.kind];
-  if (words) return words(event.detail as Detail, event.actor, isNoisy);
+  if (words) return words({ ...event.detail, interval: event.accuracy_interval } as Detail, event.actor, isNoisy);
   const numbers = Object.entries(event.detail).map(([key, value]) => `${humanize(key).toLowerCase()} ${plain(value)}`);
   return humanize(event.kind) + (numbers.length ? `: ${numbers.join(', ')}` : '');
 }

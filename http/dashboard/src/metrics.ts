@@ -1,6 +1,6 @@
 // The rounds' metrics as series. A task evaluates the model that it receives and
 // then trains it: the evaluation in round r is about the model after r - 1 rounds.
-import { distinctMetrics, metricName, sortMetrics } from './evaluation';
+import { namesOf, metricName, sortMetrics } from './evaluation';
 import { formatCount, formatScore, humanize, plural } from './format';
 import { roundsDone } from './phase';
 import { isRecordLevel } from './record-privacy';
@@ -24,7 +24,7 @@ export interface Curves {
 const UNCHARTED = ['local_steps', 'majority_accuracy'];
 
 export const metricNames = (rounds: Round[]): string[] =>
-  sortMetrics([...new Set(rounds.flatMap((round) => [...distinctMetrics(round.evaluation), ...distinctMetrics(round.training)]))]).filter((name) => !UNCHARTED.includes(name));
+  sortMetrics([...new Set(rounds.flatMap((round) => [...namesOf(round.evaluation), ...namesOf(round.training)]))]).filter((name) => !UNCHARTED.includes(name));
 
 export const metricLabel = (name: string): string => humanize(metricName(name));
 

@@ -112,7 +112,7 @@ export function changes(before: Session, after: Session): string[] {
   }
   if (roundsDone(after) > roundsDone(before)) {
     const closed = after.rounds.findLast((round) => round.kind === 'train' && round.state === 'closed')!;
-    said.push(`Round ${closed.round} of ${after.total_rounds} is done${roundEvaluationWords(closed.round, closed.evaluation, 2)}.`);
+    said.push(`Round ${closed.round} of ${after.total_rounds} is done${roundEvaluationWords(closed.round, closed.evaluation, closed.accuracy_interval, 2)}.`);
   }
   const earlier = new Map(before.participants.map((p) => [p.host_id, p.status]));
   for (const p of listsAll(after) ? after.participants : []) {

@@ -5,6 +5,9 @@ export type Metrics = Record<string, number>;
 export type SessionStatus = 'recruiting' | 'training' | 'paused' | 'completed' | 'failed' | 'cancelled';
 export type ParticipantStatus = 'invited' | 'training' | 'gradient_sent' | 'dropped' | 'completed';
 
+// The ends of an accuracy's 95% interval. It is null without a count of examples, and with record-level noise.
+export type Interval = [low: number, high: number] | null;
+
 export type SessionKind = 'training' | 'evaluation' | 'fold' | 'left_out';
 
 // A reason or a notice. Its text may change, so only its code may be matched.
@@ -117,6 +120,7 @@ export interface SessionRow {
   finished_at: string | null;
   rounds_done: number;
   evaluation: Metrics | null; // the last
+  accuracy_interval?: Interval;
   judgement?: Judgement | null;
   result_version?: number | null;
   current_version?: number | null; // of its workload
@@ -152,12 +156,13 @@ export interface Round {
   opened_at: string;
   closed_at: string | null;
   evaluation: Metrics;
+  accuracy_interval?: Interval;
   training: Metrics;
 }
 
 export type Config = Record<string, unknown>;
 
-type ListColumn = 'rounds_done' | 'evaluation' | 'judgement' | 'evaluated_by' | 'participant_count' | 'dp_mode';
+type ListColumn = 'rounds_done' | 'evaluation' | 'accuracy_interval' | 'judgement' | 'evaluated_by' | 'participant_count' | 'dp_mode';
 
 export interface Session extends Omit<SessionRow, ListColumn> {
   participants: Participant[]; // with `counts`, at most a page
@@ -473,9 +478,11 @@ export interface Provenance {
   software: Record<string, string> | null;
   lineage: { version: number; base_version?: number; session_id?: string; rounds?: number; participants?: number }[];
   training: { rounds: number; participants: number; samples: number | null; sites?: string[]; session?: { id: string; name: string } | null } | null;
-  evaluations: { session_id: string; session: string; at: string; original: boolean; noisy?: boolean; metrics: Metrics; islands: string[] | null }[];
+  evaluations: { session_id: string; session: string; at: string; original: boolean; noisy?: boolean; metrics: Metrics; accuracy_interval?: Interval; islands: string[] | null }[];
   metrics_hidden: boolean; // fewer than three Islands have reported them
+  accuracy_interval: Interval;
   held_out: Metrics | null;
+  held_out_accuracy_interval: Interval;
   creator_test?: string | null;
   test_thresholds?: { header: string[]; rows: string[][]; note: string } | null;
   privacy: SessionPrivacy | null;
@@ -504,6 +511,7 @@ export interface FedEvent {
   actor: string;
   kind: string;
   detail: Record<string, unknown>;
+  accuracy_interval?: Interval;
 }
 
 export interface ConfigKey {

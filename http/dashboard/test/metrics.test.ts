@@ -22,10 +22,8 @@ test('an evaluation belongs to the model that was received, training to the roun
   assert.deepEqual([after, ...curves.map((curve) => curve.values)], [[0, 1, 2], [4, 2, 1], [null, 3, 1]]);
 });
 
-test('an error that repeats the MAE is shown once', () => {
-  assert.deepEqual(metricNames([round(1, 'train', { error: 4, mae: 4 })]), ['mae']);
-  assert.equal(evaluationWords({ error: 4, mae: 4, r2: 0.8 }, 3), 'MAE 4.000, R-squared 0.800 (mean over Islands)');
-  assert.equal(evaluationWords({ error: 0.1, mae: 4 }, 3), 'error 0.100, MAE 4.000');
+test('the metrics of a regression have labels, and are means over Islands', () => {
+  assert.equal(evaluationWords({ mae: 4, r2: 0.8 }, null, 3), 'MAE 4.000, R-squared 0.800 (mean over Islands)');
 });
 
 test('a metric that only some Islands reported is marked', () => {
@@ -61,10 +59,10 @@ test('each Island beside the mean, and of many those that differ most', () => {
 
 test('the number of examples is shown beside the metrics, and has no chart', () => {
   assert.deepEqual(metricNames([round(1, 'train', { num_examples: 38, loss: 1 }, { local_steps: 12 })]), ['loss']);
-  assert.equal(evaluationWords({ auc: 0.9, accuracy: 0.5, loss: 1, num_examples: 100 }, 2), 'loss 1.000, accuracy 0.500 (95% CI 0.404 to 0.596) on 100 examples');
-  assert.equal(evaluationWords({ accuracy: 0, num_examples: 1 }, 2), 'accuracy 0.000 (95% CI 0.000 to 0.793) on 1 example');
-  assert.equal(evaluationWords({ accuracy: 86, num_examples: 38 }, 2), 'accuracy 86.0 on 38 examples');
-  assert.equal(evaluationWords({ accuracy: 0.5 }, 2), 'accuracy 0.500');
+  assert.equal(evaluationWords({ auc: 0.9, accuracy: 0.5, loss: 1, num_examples: 100 }, [0.404, 0.596], 2), 'loss 1.000, accuracy 0.500 (95% CI 0.404 to 0.596) on 100 examples');
+  assert.equal(evaluationWords({ accuracy: 0, num_examples: 1 }, [0, 0.793], 2), 'accuracy 0.000 (95% CI 0.000 to 0.793) on 1 example');
+  assert.equal(evaluationWords({ accuracy: 86, num_examples: 38 }, null, 2), 'accuracy 86.0 on 38 examples');
+  assert.equal(evaluationWords({ accuracy: 0.5 }, null, 2), 'accuracy 0.500');
 });
 
 test('the curve of an Island ends with its final evaluation', () => {
@@ -85,7 +83,7 @@ test('curves and figures say whether they are pooled', () => {
   assert.equal(curveBasis([pooled, {}]), 'Pooled across Islands');
   assert.match(curveBasis([pooled, mean]), /weighted means in others$/);
   assert.match(curveBasis([coarse]), /the AUC is a mean$/);
-  assert.equal(evaluationWords(coarse, 3), 'AUC 0.800 (pooled, but the AUC is a mean over Islands)');
+  assert.equal(evaluationWords(coarse, null, 3), 'AUC 0.800 (pooled, but the AUC is a mean over Islands)');
 });
 
 test('a chart does not magnify a difference that its labels cannot show', () => {

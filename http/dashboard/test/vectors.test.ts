@@ -2,9 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { intervalOf, intervalWords } from '../src/evaluation';
 import { invitationText } from '../src/invitation';
-import type { Metrics } from '../src/types';
 
 // Not imported, because the container image builds this folder without the rest of the tree.
 const vectors = <Vector>(name: string): Vector[] => (JSON.parse(readFileSync(`../../test/vectors/${name}.json`, 'utf8')) as { vectors: Vector[] }).vectors;
@@ -24,12 +22,5 @@ for (const { name, recipe, url, ca, has_installer: hasInstaller, install, join }
   test(`the commands of an invitation: ${name}`, () => {
     const message = invitationText({ url, ca, hasInstaller }, 'north', { name: 'heart', training: { recipe } }, 'CODE');
     assert.deepEqual(message.split('\n\n').flatMap((step) => /\n(.*)/s.exec(step)?.[1] ?? []), [...install, join, 'CODE']);
-  });
-}
-
-for (const { metrics, interval, text } of vectors<{ metrics: Metrics; interval: number[] | null; text: string }>('wilson')) {
-  test(`the Wilson interval of ${JSON.stringify(metrics)}`, () => {
-    assert.equal(Object.keys(metrics).map((name) => intervalWords(metrics, name)).join(''), text);
-    interval?.forEach((end, place) => assert.ok(Math.abs(intervalOf(metrics)![place]! - end) < 1e-12));
   });
 }

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import html
 import importlib
-import math
 import re
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from .._util.notes import aligned_rows
@@ -28,14 +27,15 @@ def in_notebook() -> bool:
     return getattr(shell, "kernel", None) is not None
 
 
-def confidence(metrics: Mapping[str, Any], name: str) -> str:
-    """The 95% Wilson score interval of an accuracy. The denominators of other proportions are not reported."""
-    share, examples, z = metrics[name], metrics.get("effective_examples") or metrics.get("num_examples") or 0, 1.96
-    if name != "accuracy" or share is None or examples < 1 or not 0 <= share <= 1:
-        return ""
-    centre, radius = examples * share + z * z / 2, z * math.sqrt(examples * share * (1 - share) + z * z / 4)
-    low, high = (end / (examples + z * z) for end in (max(0, centre - radius), centre + radius))
-    return f" (95% CI {low:.3f} to {high:.3f})"
+def interval_words(interval: Sequence[float] | None) -> str:
+    """Format the two ends of a 95% interval, to follow its figure."""
+    return f" (95% CI {interval[0]:.3f} to {interval[1]:.3f})" if interval else ""
+
+
+def accuracy_intervals(document: Mapping[str, Any]) -> dict[int, Sequence[float] | None]:
+    """Return the coordinator's interval for each version that the session has evaluated, by the version's id."""
+    closed = (one for one in document["rounds"] if one["state"] == "closed")
+    return {one["base_version_id"]: one.get("accuracy_interval") for one in closed}
 
 
 def has_noisy_metrics(document: Mapping[str, Any]) -> bool:
@@ -43,12 +43,16 @@ def has_noisy_metrics(document: Mapping[str, Any]) -> bool:
     return (document.get("privacy") or {}).get("mode") == "record"
 
 
-def metric_words(metrics: Mapping[str, Any], separator: str = ", ", is_noisy: bool = False) -> str:
-    """Names and values, and the number of examples that they rest on."""
+def metric_words(
+    metrics: Mapping[str, Any], interval: Sequence[float] | None = None, separator: str = ", ", is_noisy: bool = False
+) -> str:
+    """List the metrics, the accuracy with the coordinator's interval, and the number of examples."""
     if is_noisy:
         return ""  # A noisy accuracy misleads without its interval, which only the judgement has.
     shown = separator.join(
-        f"{name} {show(value)}{confidence(metrics, name)}" for name, value in metrics.items() if name not in NON_METRICS
+        f"{name} {show(value)}{interval_words(interval if name == 'accuracy' else None)}"
+        for name, value in metrics.items()
+        if name not in NON_METRICS
     )
     examples = metrics.get("num_examples")
     return f"{shown} on {examples:,.0f} example{'' if examples == 1 else 's'}" if shown and examples else shown
@@ -64,7 +68,7 @@ def basis_words(metrics: Mapping[str, Any]) -> str:
     return " (mean over Islands)" if metrics.keys() & {"auc", "recall", "precision", "r2"} else ""
 
 
-def words(row: dict[str, Any], is_noisy: bool = False) -> str:
+def words(row: dict[str, Any], interval: Sequence[float] | None = None, is_noisy: bool = False) -> str:
     """A row of Run.rounds on a line."""
     shown = {name: value for name, value in row.items() if name not in ("round", "version_id")}
     # Record-level privacy replaces each Island's sample count with the weight 1.
@@ -72,9 +76,8 @@ def words(row: dict[str, Any], is_noisy: bool = False) -> str:
         shown.pop("samples", None)
     # The count is that of the Islands' evaluation, not of the creator's own held-out data.
     own = {name: shown.pop(name) for name in list(shown) if name.startswith("held_out")}
-    return one_line(
-        "  ".join(filter(None, (metric_words(shown, "  ", is_noisy) + basis_words(shown), metric_words(own, "  "))))
-    )
+    of_islands = metric_words(shown, interval, "  ", is_noisy) + basis_words(shown)
+    return one_line("  ".join(filter(None, (of_islands, metric_words(own, separator="  ")))))
 
 
 def lost(document: dict[str, Any]) -> list[dict[str, Any]]:
@@ -178,6 +181,7 @@ class Screen:
     def __init__(self, is_on: bool = True) -> None:
         self.is_on = is_on
         self.is_noisy = False
+        self.intervals: Mapping[int, Sequence[float] | None] = {}
         self.shown = -1
         self.handle: Any = None
         self.last = ""
@@ -186,7 +190,8 @@ class Screen:
     def line(self, row: dict[str, Any]) -> None:
         if self.is_on and row["round"] > self.shown and not in_notebook():
             self.shown = row["round"]
-            print(f"round {row['round']:>3}  {words(row, self.is_noisy)}", file=sys.stderr, flush=True)
+            text = words(row, self.intervals.get(row["version_id"]), self.is_noisy)
+            print(f"round {row['round']:>3}  {text}", file=sys.stderr, flush=True)
 
     def update(self, document: dict[str, Any], rows: Table, notices: list[str]) -> None:
         for notice in notices:
@@ -231,22 +236,25 @@ def picture(document: dict[str, Any], rows: Table) -> str:
     if end := expected_end(document):
         title += f"<br>{html.escape(end)}"
     counted = [row for row in rows if "num_examples" in row and not is_noisy]
-    newest = "".join(
-        html.escape(f"after round {row['round']}: {words(row, is_noisy)}") + "<br>" for row in counted[-1:]
-    )
+    newest = ""
+    if counted:
+        text = words(counted[-1], accuracy_intervals(document).get(counted[-1]["version_id"]))
+        newest = html.escape(f"after round {counted[-1]['round']}: {text}") + "<br>"
     curve_chart = chart(curves, document["total_rounds"], is_noisy)
     return f"<div><b>{title}</b><br>{tables}{newest}{curve_chart}<br>{cards}</div>"
 
 
-def shown_evaluation(participant: Mapping[str, Any], document: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return an Island's evaluation of the published version on the verdict's metric, or else its last evaluation."""
+def participant_words(participant: Mapping[str, Any], document: Mapping[str, Any]) -> str:
+    """Describe an Island's evaluation of the published version on the verdict's metric, or else its last evaluation."""
     judgement = judgement_of(document)
     # A score is shown only as a total, and an Island's own exact_match is another measurement.
     figure = {"metric": "loss"} if judgement.get("test") == "score" else judgement.get("figure")
     if not figure:
-        return (participant.get("metrics") or {}).get("evaluation") or {}
+        last = (participant.get("metrics") or {}).get("evaluation") or {}
+        return metric_words(last, participant.get("accuracy_interval"))
     evaluation = participant["result_evaluation"] or {}
-    return {name: value for name, value in evaluation.items() if name in (figure["metric"], *NON_METRICS)}
+    shown = {name: value for name, value in evaluation.items() if name in (figure["metric"], *NON_METRICS)}
+    return metric_words(shown, participant.get("result_accuracy_interval"))
 
 
 def card(participant: dict[str, Any], document: Mapping[str, Any]) -> str:
@@ -254,7 +262,7 @@ def card(participant: dict[str, Any], document: Mapping[str, Any]) -> str:
     facts = [] if participant["rounds_completed"] is None else [f"{participant['rounds_completed']} rounds"]
     if participant.get("total_samples") and not is_noisy:
         facts.append(f"{participant['total_samples']} samples")
-    if evaluation := metric_words(shown_evaluation(participant, document), is_noisy=is_noisy):
+    if not is_noisy and (evaluation := participant_words(participant, document)):
         facts.append(evaluation)
     name, text = html.escape(participant["host_id"]), html.escape(", ".join(facts))
     return f'<span style="{BORDER}"><b>{name}</b> {participant["status"]}<br><small>{text}</small></span>'

@@ -12,7 +12,7 @@ from .._util.signals import resending_lost
 from .._util.tables import Table
 from ..errors import FederatedError, SessionError
 from .connections.coordinator import OVER, Coordinator
-from .display import Screen, has_noisy_metrics, lost, summary
+from .display import Screen, accuracy_intervals, has_noisy_metrics, lost, summary
 from .judge import Judge
 from .stored_versions import StoredVersion, find_version
 
@@ -173,7 +173,7 @@ class Session:
         try:
             while True:
                 document = self.document
-                screen.is_noisy = has_noisy_metrics(document)
+                screen.is_noisy, screen.intervals = has_noisy_metrics(document), accuracy_intervals(document)
                 if alarm is not None:
                     alarm()
                 if self.judge_new(document):

@@ -378,7 +378,8 @@ def exclusions(coordinator: Coordinator, sessions: list[dict[str, Any]]) -> Iter
 
 
 def progress(session: dict[str, Any], is_in_use: bool, is_noisy: bool = False) -> str:
-    measured = metric_words(session["evaluation"] or {}, is_noisy=is_noisy) + basis_words(session["evaluation"] or {})
+    evaluation = session["evaluation"] or {}
+    measured = metric_words(evaluation, session.get("accuracy_interval"), is_noisy=is_noisy) + basis_words(evaluation)
     whose = "the model" if is_in_use else "that session's model, which is not in use here"
     result = f" Metrics of {whose}: {measured}." if measured else ""
     if session["status"] in OVER:

@@ -85,6 +85,31 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.wilson(float8, float8) IS 'Return a proportion with its Wilson score interval';
 
+-- Documents and views have this beside each evaluation, so that no client computes an interval. The denominators of
+-- other proportions are not reported.
+CREATE OR REPLACE FUNCTION federated.accuracy_interval(metrics jsonb) RETURNS numeric[]
+LANGUAGE plpgsql IMMUTABLE STRICT
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	accuracy CONSTANT jsonb := metrics -> 'accuracy';
+	size CONSTANT jsonb := coalesce(nullif(metrics -> 'effective_examples', 'null'), metrics -> 'num_examples');
+	bounds jsonb;
+BEGIN
+	IF (jsonb_typeof(accuracy) = 'number' AND jsonb_typeof(size) = 'number'
+		AND accuracy BETWEEN '0' AND '1' AND size >= '1') IS NOT TRUE THEN
+		RETURN NULL;
+	END IF;
+	-- An Island can report numbers that would overflow or underflow a float8.
+	bounds := federated.wilson(round(accuracy::numeric, 15), least(size::numeric, 1e15));
+	RETURN ARRAY[round((bounds -> 'low')::numeric, 3), round((bounds -> 'high')::numeric, 3)];
+END
+$$;
+COMMENT ON FUNCTION federated.accuracy_interval(jsonb) IS
+	'Return the 95% Wilson score interval of the accuracy in an evaluation, or NULL without accuracy or num_examples';
+GRANT EXECUTE ON FUNCTION federated.accuracy_interval(jsonb), federated.wilson(float8, float8)
+	TO federated_admin, federated_creator, federated_viewer, federated_auditor, federated_island;
+
 -- Residuals of few groups understate the variance. The jackknife's correction (CR3) is taken relative to that of
 -- independent rows, which keep their exact number. The variance rests on the groups with the rarer result, so these
 -- set the degrees of freedom, but cannot make a group count as less than one row.

@@ -40,22 +40,3 @@ AS $$
 $$;
 COMMENT ON FUNCTION federated.is_negligible(numeric, numeric) IS
 	'Return whether a change is within 0.1%, or does not show in three significant digits';
-
-CREATE OR REPLACE FUNCTION federated.accuracy_interval(metrics jsonb) RETURNS numeric[]
-LANGUAGE plpgsql IMMUTABLE
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	z CONSTANT numeric := 1.96;
-	p CONSTANT numeric := metrics ->> 'accuracy';
-	n CONSTANT numeric := coalesce(metrics ->> 'effective_examples', metrics ->> 'num_examples');
-	radius numeric;
-BEGIN
-	IF (p BETWEEN 0 AND 1 AND n >= 1) IS NOT TRUE THEN
-		RETURN NULL;
-	END IF;
-	radius := z * sqrt(n * p * (1 - p) + z * z / 4);
-	RETURN ARRAY[round((n * p + z * z / 2 - radius) / (n + z * z), 3), round((n * p + z * z / 2 + radius) / (n + z * z), 3)];
-END
-$$;
-COMMENT ON FUNCTION federated.accuracy_interval(jsonb) IS 'The 95% Wilson score interval of the accuracy in an evaluation; NULL without accuracy or num_examples';

@@ -30,7 +30,9 @@ SELECT s.id, federated.exported_name(s.name) AS name, s.status, s.current_round,
 	   (SELECT v.version FROM federated.model_versions v WHERE v.id = s.result_version_id) AS result_version,
 	   (SELECT v.version FROM federated.workload_heads h JOIN federated.model_versions v ON v.id = h.version_id
 		WHERE h.workload_id = s.workload_id) AS current_version,
-	   lower(s.config ->> 'continues') AS continues
+	   lower(s.config ->> 'continues') AS continues,
+	   CASE WHEN s.config ->> 'dp_mode' IS DISTINCT FROM 'record'
+			THEN federated.accuracy_interval(federated.last_evaluation(s.id)) END AS accuracy_interval
 FROM federated.sessions s JOIN federated.workloads w ON w.id = s.workload_id
 LEFT JOIN federated.session_details d ON d.session_id = s.id;
 COMMENT ON VIEW federated_api.sessions IS 'Training sessions that the caller may see. evaluated_by is the number of Islands behind evaluation';
@@ -90,12 +92,18 @@ CREATE OR REPLACE VIEW federated_api.versions WITH (security_invoker = true) AS
 SELECT v.version_id, v.workload_id, v.workload, v.version, v.status, v.current, v.parent_id, v.parameters, v.metrics, v.digest,
 	   v.owner_role AS owner, v.created_at, v.published_at, v.tags, v.session_id, v.round, v.provenance,
 	   v.held_out, v.kind, v.converged, v.judgement, v.may_keep,
-	   federated.hides_evaluation(v.version_id) AS evaluation_hidden
+	   federated.hides_evaluation(v.version_id) AS evaluation_hidden,
+	   CASE WHEN v.provenance #>> '{privacy,mode}' IS DISTINCT FROM 'record'
+			THEN federated.accuracy_interval(v.metrics) END AS accuracy_interval
 FROM federated.versions v;
 COMMENT ON VIEW federated_api.versions IS 'Model versions. New sessions start from the one marked "current"';
 
 CREATE OR REPLACE VIEW federated_api.events WITH (security_invoker = true) AS
-SELECT e.id, e.session_id, e.at, e.actor, e.kind, e.detail, e.position, encode(e.hash, 'hex') AS hash
+SELECT e.id, e.session_id, e.at, e.actor, e.kind, e.detail, e.position, encode(e.hash, 'hex') AS hash,
+	   -- Record-level noise is in the sites' evaluations, but not in the creator's.
+	   CASE WHEN e.kind = 'held_out_set' OR e.kind IN ('round_closed', 'version_published') AND EXISTS (
+				SELECT FROM federated.sessions s WHERE s.id = e.session_id AND s.config ->> 'dp_mode' IS DISTINCT FROM 'record')
+			THEN federated.accuracy_interval(coalesce(e.detail -> 'evaluation', e.detail -> 'metrics')) END AS accuracy_interval
 FROM federated.events e;
 COMMENT ON VIEW federated_api.events IS 'Log of every state change, with actor, time, kind and details';
 

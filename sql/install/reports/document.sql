@@ -19,6 +19,7 @@ DECLARE
 	me CONSTANT bigint := federated.caller_island();
 	update_secret CONSTANT boolean := me IS NULL AND session.id IN (SELECT federated.secret_sessions(false));
 	cohort_secret CONSTANT boolean := me IS NULL AND session.id IN (SELECT federated.secret_sessions(true));
+	is_noisy CONSTANT boolean := federated.protects_records(session.config);
 	round CONSTANT federated.rounds := federated.open_round_of(session.id);
 	-- Few Islands have a cap of their own, or a second connection.
 	caps CONSTANT jsonb := (SELECT jsonb_object_agg(i.host_id, federated.approved_samples(i.id, session.workload_id))
@@ -45,17 +46,14 @@ BEGIN
 			'reason', CASE WHEN NOT cohort_secret THEN p.reason END,
 			'last_seen', CASE WHEN p.island_id = ANY (spare || absent)
 							  THEN (federated.presence(session.workload_id, p.island_id)).last_seen ELSE p.last_seen END,
-			'metrics', CASE WHEN NOT update_secret AND coalesce(p.newest_id, p.last_update_id) IS NOT NULL THEN
-				(SELECT u.metrics FROM federated.updates u WHERE u.id = coalesce(p.newest_id, p.last_update_id)) END,
-			'result_evaluation', CASE WHEN result_round IS NOT NULL THEN
-				(SELECT u.metrics -> 'evaluation' FROM federated.updates u
-				 WHERE u.round_id = result_round AND u.island_id = p.island_id AND u.state = 'accepted'
-				   AND federated.staleness(result_round, p.island_id) = 0) END,
+			'metrics', reported.metrics, 'result_evaluation', reported.of_result,
 			'contribution', CASE WHEN NOT update_secret AND p.measured_update_id IS NOT NULL THEN
 				(SELECT json_build_object('round', r.round_no, 'cosine', u.cosine, 'norm_share', u.norm_share,
 										  'leave_one_out', u.leave_one_out)
 				 FROM federated.updates u JOIN federated.rounds r ON r.id = u.round_id
-				 WHERE u.id = p.measured_update_id) END)), '[]')
+				 WHERE u.id = p.measured_update_id) END,
+			'accuracy_interval', CASE WHEN NOT is_noisy THEN federated.accuracy_interval(reported.metrics -> 'evaluation') END,
+			'result_accuracy_interval', CASE WHEN NOT is_noisy THEN federated.accuracy_interval(reported.of_result) END)), '[]')
 		FROM (SELECT a.*, i.host_id, i.group_name, (newest -> a.island_id::text)::bigint AS newest_id,
 					 (SELECT d.max_samples FROM federated.devices d WHERE d.island_id = a.island_id),
 					 (SELECT h.last_seen FROM federated.heartbeats h WHERE h.island_id = a.island_id)
@@ -63,7 +61,15 @@ BEGIN
 				   LATERAL (SELECT * FROM federated.participants o
 							WHERE o.session_id = session.id AND o.island_id = listed OFFSET 0) a,
 				   LATERAL (SELECT e.host_id, e.group_name FROM federated.islands e WHERE e.id = a.island_id OFFSET 0) i
-			  ORDER BY i.host_id COLLATE "C") p);
+			  ORDER BY i.host_id COLLATE "C") p,
+			 LATERAL (SELECT
+				CASE WHEN NOT update_secret AND coalesce(p.newest_id, p.last_update_id) IS NOT NULL THEN
+					(SELECT u.metrics FROM federated.updates u WHERE u.id = coalesce(p.newest_id, p.last_update_id)) END,
+				CASE WHEN result_round IS NOT NULL THEN
+					(SELECT u.metrics -> 'evaluation' FROM federated.updates u
+					 WHERE u.round_id = result_round AND u.island_id = p.island_id AND u.state = 'accepted'
+					   AND federated.staleness(result_round, p.island_id) = 0) END
+				OFFSET 0) reported (metrics, of_result));
 END
 $$;
 COMMENT ON FUNCTION federated.participant_cards(federated.sessions, bigint[]) IS
@@ -79,6 +85,8 @@ AS $$
 DECLARE
 	is_secret CONSTANT boolean := session_id IN (SELECT federated.secret_sessions(true));
 	sees_details CONSTANT boolean := federated.caller_island() IS NULL;
+	is_noisy CONSTANT boolean := (SELECT federated.protects_records(s.config) FROM federated.sessions s
+								  WHERE s.id = round_list.session_id);
 BEGIN
 	RETURN (SELECT coalesce(json_agg(json_build_object(
 			'round', r.round_no, 'kind', r.kind, 'state', r.state,
@@ -90,7 +98,9 @@ BEGIN
 			'base_version_id', r.base_version_id, 'result_version_id', r.result_version_id,
 			'deadline', CASE WHEN r.state = 'open' THEN r.deadline END,
 			'opened_at', r.opened_at, 'closed_at', r.closed_at, 'evaluation', coalesce(d.evaluation, r.evaluation),
-			'training', coalesce(d.training, r.training)) ORDER BY r.id), '[]')
+			'training', coalesce(d.training, r.training),
+			'accuracy_interval', CASE WHEN NOT is_noisy THEN federated.accuracy_interval(coalesce(d.evaluation, r.evaluation)) END)
+			ORDER BY r.id), '[]')
 		FROM (SELECT * FROM (SELECT * FROM federated.rounds a WHERE a.session_id = round_list.session_id OFFSET 0) own
 			  WHERE NOT own.compares ORDER BY own.id OFFSET skipped) r
 		LEFT JOIN federated.round_details d ON d.round_id = r.id AND sees_details);

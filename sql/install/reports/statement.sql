@@ -180,6 +180,7 @@ AS $$
 		'accuracy_interval', CASE WHEN NOT federated.has_noisy_metrics(version.provenance) THEN federated.accuracy_interval(version.metrics) END,
 		'evaluations', federated.stated_evaluations(version),
 		'metrics_hidden', version.metrics <> (federated.full_version(version)).metrics,
+		'held_out_accuracy_interval', federated.accuracy_interval(version.held_out),
 		'held_out', version.held_out, 'creator_test', federated.creator_test(version.held_out) -> 'summary',
 		'test_thresholds', federated.test_thresholds(version.held_out), 'guarantee', guarantee,
 		-- A reader could take this statement for the version's guarantee, so it must say the same.

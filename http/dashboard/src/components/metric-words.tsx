@@ -1,28 +1,28 @@
 // Some metrics in a line, loss and accuracy first, and the number of examples that they rest on.
-import { countWords, distinctMetrics, intervalWords, metricName } from '../evaluation';
+import { countWords, namesOf, intervalWords, metricName } from '../evaluation';
 import { formatScore } from '../format';
-import type { Metrics } from '../types';
+import type { Interval, Metrics } from '../types';
 
 interface Props {
   metrics: Metrics | null | undefined;
+  interval?: Interval | undefined; // of the accuracy
   most: number;
   isNoisy: boolean; // with record-level privacy: only the judgement shows such a figure, with its interval
-  isBrief?: boolean; // without the interval
   leading?: string | undefined; // the metric to show first
 }
 
-export function MetricWords({ metrics, most, isNoisy, isBrief, leading }: Props) {
+export function MetricWords({ metrics, interval, most, isNoisy, leading }: Props) {
   if (!metrics || isNoisy) return null;
   const count = countWords(metrics);
   return (
     <>
-      {distinctMetrics(metrics)
+      {namesOf(metrics)
         .sort((a, b) => Number(b === leading) - Number(a === leading))
         .slice(0, most)
         .map((name) => (
           <span key={name} class="metric">
             {metricName(name)} <strong>{formatScore(metrics[name]!)}</strong>
-            {!isBrief && intervalWords(metrics, name)}
+            {intervalWords(interval, name)}
           </span>
         ))}
       {count && <span class="metric muted">{count}</span>}

@@ -1,7 +1,7 @@
 // A model card, drawn from the same provenance as the coordinator's card in Markdown.
 import { useState } from 'preact/hooks';
 import { getCard } from '../calls';
-import { basisWords, intervalWords, countWords, distinctMetrics } from '../evaluation';
+import { basisWords, intervalWords, countWords, namesOf } from '../evaluation';
 import { formatCount, formatScore, listWords, plural, someNames } from '../format';
 import { metricLabel } from '../metrics';
 import { hasNoisyMetrics } from '../record-privacy';
@@ -9,7 +9,7 @@ import { protectionWords } from '../result';
 import { termWords } from '../regression';
 import { Link, versionPath } from '../route';
 import { fileName, save } from '../save';
-import type { Metrics, Provenance, Version, Workload } from '../types';
+import type { Interval, Metrics, Provenance, Version, Workload } from '../types';
 import { Alert } from './alert';
 import { BaseOriginNote } from './base-model';
 import { Fact } from './fact';
@@ -27,23 +27,23 @@ interface Props {
   names: Record<string, string>; // of the sessions in its lineage
 }
 
-function Figures({ metrics }: { metrics: Metrics }) {
+function Figures({ metrics, interval }: { metrics: Metrics; interval: Interval }) {
   return (
     <dl class="figures">
-      {distinctMetrics(metrics).map((name) => (
-        <Fact key={name} name={metricLabel(name)} value={<><strong>{formatScore(metrics[name]!)}</strong><small>{intervalWords(metrics, name)}</small></>} />
+      {namesOf(metrics).map((name) => (
+        <Fact key={name} name={metricLabel(name)} value={<><strong>{formatScore(metrics[name]!)}</strong><small>{intervalWords(interval, name)}</small></>} />
       ))}
     </dl>
   );
 }
 
 export const hiddenWords = ({ metrics }: Version): string =>
-  `${distinctMetrics(metrics).length === 0 ? 'The' : 'Further'} figures are hidden, because fewer than three Islands`
+  `${namesOf(metrics).length === 0 ? 'The' : 'Further'} figures are hidden, because fewer than three Islands`
   + ' reported them.';
 
 function OwnEvaluation({ version, facts }: Props) {
   const { metrics } = version;
-  if (distinctMetrics(metrics).length === 0) {
+  if (namesOf(metrics).length === 0) {
     if (facts.creator_test || facts.metrics_hidden) return null;
     return <p class="muted">This version was published without an evaluation.</p>;
   }
@@ -58,7 +58,7 @@ function OwnEvaluation({ version, facts }: Props) {
         Its own session evaluated it{countWords(metrics)} at {islands ? someNames(islands, 8) : 'the Islands'}
         {basisWords(metrics, Object.keys(metrics))}:
       </p>
-      <Figures metrics={metrics} />
+      <Figures metrics={metrics} interval={facts.accuracy_interval} />
     </>
   );
 }
@@ -72,17 +72,17 @@ function Evidence(props: Props) {
       {facts.creator_test && !facts.judgement && <p>{facts.creator_test}</p>}
       {facts.held_out && !facts.creator_test && (
         <p>
-          On the central test set: <MetricWords metrics={facts.held_out} most={4} isNoisy={false} />
+          On the central test set: <MetricWords metrics={facts.held_out} interval={facts.held_out_accuracy_interval} most={4} isNoisy={false} />
         </p>
       )}
       {later.length > 0 && (
         <details>
           <summary>{plural(later.length, 'later evaluation')}</summary>
           <ul>
-            {later.map(({ session_id, session, at, metrics, islands: by }) => (
+            {later.map(({ session_id, session, at, metrics, accuracy_interval, islands: by }) => (
               <li key={`${session_id} ${at}`}>
                 <SessionLink id={session_id} names={{ [session_id]: session }} />
-                {by && `, by ${plural(by.length, 'Island')}`}: <MetricWords metrics={metrics} most={2} isNoisy={false} />
+                {by && `, by ${plural(by.length, 'Island')}`}: <MetricWords metrics={metrics} interval={accuracy_interval} most={2} isNoisy={false} />
               </li>
             ))}
           </ul>

@@ -1,6 +1,6 @@
 // The coordinator's judgement of a version: in full, and for a row of a list. No page words a verdict of its own.
 import type { ComponentChildren } from 'preact';
-import { distinctMetrics } from '../evaluation';
+import { namesOf } from '../evaluation';
 import { hasNoisyMetrics } from '../record-privacy';
 import { toneOf } from '../result';
 import type { Judgement, Score, Version } from '../types';
@@ -92,8 +92,8 @@ export function BriefVerdict({ judgement, inHistory = false, isSuperseded = fals
 // Versions between rounds have only metrics.
 export function VersionResult({ version, inHistory = false }: { version: Version; inHistory?: boolean }) {
   if (version.judgement) return <BriefVerdict judgement={version.judgement} inHistory={inHistory} />;
-  const hasFigures = distinctMetrics(version.metrics).length > 0 && !hasNoisyMetrics(version);
+  const hasFigures = namesOf(version.metrics).length > 0 && !hasNoisyMetrics(version);
   if (version.evaluation_hidden && !hasFigures) return <span class="muted">hidden from you</span>;
   if (Object.keys(version.metrics).length === 0) return <span class="muted">–</span>;
-  return <MetricWords metrics={version.metrics} most={2} isNoisy={hasNoisyMetrics(version)} isBrief />;
+  return <MetricWords metrics={version.metrics} most={2} isNoisy={hasNoisyMetrics(version)} />;
 }

@@ -37,7 +37,7 @@ async function load(workloadId: number, numbers: number[], signal: AbortSignal) 
 function evaluationOf({ version, facts }: Compared): ComponentChildren {
   if (hasNoisyMetrics(version)) return version.evaluation_hidden && !facts.judgement ? 'hidden' : 'noisy: see the result';
   if (Object.keys(version.metrics).length === 0) return facts.metrics_hidden ? hiddenWords(version) : 'none';
-  return <MetricWords metrics={version.metrics} most={4} isNoisy={false} />;
+  return <MetricWords metrics={version.metrics} interval={facts.accuracy_interval} most={4} isNoisy={false} />;
 }
 
 function protectionOf({ facts: { privacy, guarantee, secure_aggregation } }: Compared): string {

@@ -60,7 +60,7 @@ function Evaluation({ session }: { session: Compared }) {
   if (!evaluated) return <>–</>;
   return (
     <>
-      <MetricWords metrics={evaluated.evaluation} most={4} isNoisy={isRecordLevel(privacy)} />
+      <MetricWords metrics={evaluated.evaluation} interval={evaluated.accuracy_interval} most={4} isNoisy={isRecordLevel(privacy)} />
       {basisWords(evaluated.evaluation, Object.keys(evaluated.evaluation))}
       <FewerIslands evaluators={evaluatorCount(evaluated)} participants={participantCount(session)} />
     </>

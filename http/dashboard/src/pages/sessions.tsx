@@ -96,7 +96,7 @@ function Result({ session, isSortedByMetric }: { session: SessionRow; isSortedBy
   if (judgement && !isSortedByMetric) return <BriefVerdict judgement={judgement} isSuperseded={isSuperseded} />;
   return (
     <>
-      <MetricWords metrics={evaluation} most={2} isNoisy={session.dp_mode === 'record'} />
+      <MetricWords metrics={evaluation} interval={session.accuracy_interval} most={2} isNoisy={session.dp_mode === 'record'} />
       <FewerIslands evaluators={session.evaluated_by} participants={session.participant_count ?? 0} />
     </>
   );

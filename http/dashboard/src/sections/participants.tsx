@@ -52,8 +52,7 @@ function Card({ who, session, isExplained }: { who: Participant; session: Sessio
       </p>
       <p>
         {isTraining && <span class="metric">training:</span>}
-        <MetricWords metrics={metrics} most={headline ? 1 : 2} leading={headline ?? 'accuracy'}
-          isNoisy={isNoisy} isBrief />
+        <MetricWords metrics={metrics} most={headline ? 1 : 2} leading={headline ?? 'accuracy'} isNoisy={isNoisy} />
       </p>
     </li>
   );

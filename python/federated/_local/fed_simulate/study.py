@@ -11,7 +11,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from ..._bases.memory import free_memory
-from ..._client.display import basis_words, has_noisy_metrics, judgement_of, metric_words, verdict_lines
+from ..._client.display import (
+    accuracy_intervals,
+    basis_words,
+    has_noisy_metrics,
+    judgement_of,
+    metric_words,
+    verdict_lines,
+)
 from ..._client.session import Session
 from ..._client.stored_versions import StoredVersion
 from ..._evaluate.baselines import BaselinePlan, Baselines
@@ -282,9 +289,10 @@ def held_out_metrics(run: Session, version: StoredVersion) -> Iterator[str]:
     if models[FEDERATED] not in evaluations or has_noisy_metrics(document):
         return
     yield "On the rows that the sites held out (optimistic if they also chose the best round):"
+    intervals = accuracy_intervals(document)
     for name, version_id in models.items():
         if metrics := evaluations.get(version_id):
-            yield f"  {name}: {metric_words(metrics)}{basis_words(metrics)}"
+            yield f"  {name}: {metric_words(metrics, intervals.get(version_id))}{basis_words(metrics)}"
 
 
 def save_companions(version: StoredVersion, out: Path, with_report: bool) -> None:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from ..._client.display import confidence
+from ..._client.display import interval_words
+from ..._util.statistics.intervals import wilson
 from ..._util.tables import Table, table_rows
 from ..dataset import is_query
 from ..settings import Settings
@@ -36,16 +37,22 @@ def own_evaluation(model: Mapping[str, Any], settings: Settings) -> Iterator[str
         yield f"Warning: {problem}."
 
 
+def metric_text(name: str, value: float, groups: int) -> str:
+    """Format a metric. The rows of a group are not independent, so an accuracy's interval counts each group once."""
+    text = f"{LABELS[name]} {value:.3g}"
+    if name == "accuracy" and groups >= 1 and 0 <= value <= 1:
+        figure = wilson(value, groups)
+        text += interval_words((figure["low"], figure["high"]))
+    return text
+
+
 def held_out(version: int, report: Mapping[str, Any]) -> Iterator[str]:
     if "error" in report:
         yield f"Version {version} could not be evaluated here: {report['error']}"
         return
-    # The rows of a group are not independent, so the interval counts each group once.
     count, groups = report["examples"], report.get("groups", report["examples"])
-    metrics = {**report["metrics"], "num_examples": groups}
-    shown = ", ".join(
-        f"{label} {metrics[name]:.3g}{confidence(metrics, name)}" for name, label in LABELS.items() if name in metrics
-    )
+    metrics = report["metrics"]
+    shown = ", ".join(metric_text(name, metrics[name], groups) for name in LABELS if name in metrics)
     grouped = f" in {groups:,} group{'s' * (groups != 1)}" * (groups < count)
     rows = "rows, none of them held out" if "all_rows" in report else f"held-out row{'s' * (count != 1)}"
     yield f"Version {version} on your {count:,} {rows}{grouped}: {shown}."
