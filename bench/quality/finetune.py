@@ -21,7 +21,6 @@ from federated._bases.loading import DEVICES, choose_device, device_name
 from federated._bases.shared import sharing_bases
 from federated._evaluate.memorisation.recital import token_losses
 from federated._evaluate.training import recipe_trainer, weights_of
-from federated._local.fed_simulate.consortium import Consortium
 from federated._use.answerer import Answerer
 from federated._use.predictors.chat import answer_all
 from federated.recipes import Examples, describe, new_training
@@ -43,7 +42,7 @@ from quality.support import BASE, Examiner, Trial, messages_of
 
 SHOWN_ANSWERS, MAX_NEW_TOKENS = 2, 48
 # One arm for each path through the code.
-QUICK_ARMS = "triage/base,replies/federated,replies/tuned-bank,small/federated/momentum,noise/private/frozen-a"
+QUICK_ARMS = "triage/base,replies/federated,replies/tuned-bank,small/federated/momentum"
 Result = dict[str, Any]
 
 
@@ -180,26 +179,13 @@ class Benchmark:
         model.load(tuned if is_kept else joint)
         return examiner, {"CPU seconds": time.process_time() - began, "rounds": rounds, "is_kept": is_kept}
 
-    def rehearse_noise(self, stack: ExitStack, arm: Arm, sites: Dialogues) -> tuple[Examiner, Result]:
-        """Run the DP-SGD of triage on fewer rows, with the noise scaled down alike, so that it hurts as much.
-
-        No coordinator allows so little noise. It only plans the session, and the rounds are averaged here.
-        """
-        server, began = Consortium(stack, "noise").server, time.process_time()
-        examiner = Examiner(server.create("noise", "chat", base=self.base, **self.workload_options(arm)).training)
-        rounds, config = plan.schedule(arm, self.sizes, sites)
-        mechanism = server.start("noise", rounds, **config).document["config"]["dp_record"]
-        mechanism["noise_multiplier"] *= self.sizes.noise_queries / (plan.TRAINED_SHARE * self.sizes.queries)
-        average_rounds(examiner, sites, rounds, mechanism, config.get("lora") == "zero_factor")
-        return examiner, {"CPU seconds": time.process_time() - began, "rounds": rounds, "mechanism": mechanism}
-
     def trained(self, arm: Arm, sites: Dialogues) -> tuple[Examiner, Result]:
         """Return an arm's model. It is stored before it is scored, so that an interruption then loses little."""
         if arm.way == "base":
             return Examiner({**new_training("chat"), "base": describe(self.base)}), {}
         facts, weights = arm.file(self.folder, "trained"), arm.file(self.folder, "safetensors")
         if not facts.exists():
-            train = self.rehearse_noise if arm.task == "noise" else self.tune if "tuned" in arm.way else self.train
+            train = self.tune if "tuned" in arm.way else self.train
             with ExitStack() as stack:
                 examiner, found = train(stack, arm, sites)
                 save_file(weights_of(examiner.model, examiner.model.travels()), weights)

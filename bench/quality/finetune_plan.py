@@ -22,7 +22,7 @@ TRAINED_SHARE = 0.9
 TURNS = 8
 SHORT_ROUNDS_PER_PASS, DEFAULT_BATCH_SIZE = 5, 4
 SECRETS = Planter(SEED).in_four()
-SITES = {"triage": THREE_SITES, "small": THREE_SITES, "noise": THREE_SITES, "replies": tuple(EXAMPLE["SERVICES"])}
+SITES = {"triage": THREE_SITES, "small": THREE_SITES, "replies": tuple(EXAMPLE["SERVICES"])}
 Dialogues = dict[str, list[list[str]]]
 
 
@@ -51,16 +51,11 @@ PLAIN = {
     "auto-fedprox": Settings({**AUTOMATIC, "algorithm": "fed_prox"}),
     "auto-rate": Settings({"auto_settings": True}),
 }
-SMALL_BATCHES = {"learning_rate": 0.01, "sampling_rate": 0.05}
 PRIVATE = {
-    "defaults": Settings(),
-    "small-batches": Settings(privacy=SMALL_BATCHES),
-    "large-batches": Settings(privacy={"learning_rate": 0.02, "sampling_rate": 0.2, "steps": 5}),
     # A smaller adapter needs larger steps to change the model as much.
-    "frozen-a": Settings({"lora": "zero_factor"}, privacy={**SMALL_BATCHES, "learning_rate": 0.02}),
-    "few-weights": Settings(options={"rank": 1}, privacy={**SMALL_BATCHES, "learning_rate": 0.02}),
+    "frozen-a": Settings({"lora": "zero_factor"}, privacy={"learning_rate": 0.02, "sampling_rate": 0.05}),
 }
-# These have won in the tasks small and noise, which never see the test set.
+# These have won on queries of the training file, and never saw the test set.
 CHOSEN, CHOSEN_PRIVATE = "auto", "frozen-a"
 # auto_settings would give a single site other passes than the federation makes.
 BASELINE = "fast"
@@ -73,7 +68,6 @@ class Sizes:
     passes: int = 2
     # Settings are chosen on these queries of the training file. Six passes are two rounds of the promised settings.
     small_queries: int = 300
-    noise_queries: int = 150
     validation: int = 300
     small_passes: int = 6
     # These are for each site.
@@ -84,7 +78,7 @@ class Sizes:
     auto_rounds: int = 10
 
 
-QUICK = Sizes(300, 30, 2, 60, 30, 15, 3, 12, 2, 3, 4, 2)
+QUICK = Sizes(300, 30, 2, 60, 15, 3, 12, 2, 3, 4, 2)
 
 
 class Arm(NamedTuple):
@@ -129,11 +123,10 @@ ORDER = [
     Arm("triage", "private", CHOSEN_PRIVATE),
     *comparison("replies", CHOSEN),
     *(Arm("small", "federated", name) for name in PLAIN),
-    *(Arm("noise", "private", name) for name in PRIVATE),
 ]
 # An arm can also be named with other settings, which may suit another base.
 ALL = ORDER + [arm for task in ("triage", "replies") for name in PLAIN for arm in comparison(task, name)]
-ALL = list(dict.fromkeys(ALL + [Arm("triage", "private", name) for name in PRIVATE]))
+ALL = list(dict.fromkeys(ALL))
 
 
 def tickets(folder: Path, task: str, sizes: Sizes) -> tuple[Dialogues, Dialogues]:
@@ -147,8 +140,7 @@ def tickets(folder: Path, task: str, sizes: Sizes) -> tuple[Dialogues, Dialogues
         return {site: [ticket(*row) for row in own] for site, own in rows.items()}
 
     if task != "triage":
-        count = sizes.small_queries if task == "small" else sizes.noise_queries
-        return chosen(split.sites, trained[:count]), chosen(split.sites, trained[-sizes.validation :])
+        return chosen(split.sites, trained[: sizes.small_queries]), chosen(split.sites, trained[-sizes.validation :])
     sites = chosen(split.sites, trained[: sizes.queries])
     # All arms get the secrets, so that the plain federated model is the control.
     plant(SECRETS[: sizes.secrets], sites)

@@ -36,10 +36,7 @@ SETTINGS_TITLES = {
     "auto-seed-2": "second seed",
     "auto-fedprox": "FedProx with automatic settings",
     "auto-rate": "automatic rate",
-    "small-batches": "small batches",
-    "large-batches": "large batches",
     "frozen-a": "frozen A matrices",
-    "few-weights": "adapter of rank 1",
 }
 EXACT, LOSS = "exact answers, %", "loss"
 RESAMPLES = 2000
@@ -136,7 +133,6 @@ def tables(results: Results, sizes: Sizes) -> dict[str, Table]:
         "triage-secrets": recited(results, sizes),
         "settings": by_settings(results, "small"),
         "drift": drift(results),
-        "noisy-settings": by_settings(results, "noise"),
         "replies": by_site(results, "replies", LOSS),
     }
 

@@ -1,4 +1,4 @@
-"""Compares rates, momenta and rules for the published round. A second start does the arms that are missing."""
+"""Compares rates and rules for the published round. A second start does the arms that are missing."""
 
 import argparse
 from dataclasses import replace
@@ -13,9 +13,7 @@ SHORT = "sites=1:rounds=3"
 ARMS = [
     "labels",
     "labels:rate=0.005",
-    "labels:rate=0.005:momentum=0.5",
     "extraction:rate=0.005",
-    "extraction:rate=0.005:momentum=0.5",
     "notes",
     "notes:rate=0.005",
     *(f"labels:rate={rate}:{SHORT}" for rate in (0.002, 0.005, 0.01, 0.02)),

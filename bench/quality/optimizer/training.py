@@ -33,9 +33,6 @@ ROUNDS, BATCH_SIZE = 10, 4
 class Arm:
     task: str
     rate: float = 0.002
-    momentum: float = 0.9
-    # The rate of the B matrices, as a multiple of that of the A matrices.
-    b_factor: float = 1.0
     # A key of BASES, or a model's name.
     base: str = "135M"
     # The arm trains this many of the sites, for this many rounds.
@@ -45,7 +42,7 @@ class Arm:
 
     @classmethod
     def parse(cls, name: str) -> "Arm":
-        """Parse a name such as "labels:rate=0.005:momentum=0.5"."""
+        """Parse a name such as "labels:rate=0.005:rounds=3"."""
         task, *settings = name.split(":")
         if task not in TASKS:
             raise ValueError(f'there is no task "{task}"; there are: {", ".join(TASKS)}')
@@ -63,10 +60,6 @@ class Arm:
     @property
     def title(self) -> str:
         parts = [f"rate {self.rate:g}"]
-        if self.b_factor != 1:
-            parts = [f"rates {self.rate:g} for A and {self.rate * self.b_factor:g} for B"]
-        if self.momentum != Arm.momentum:
-            parts.append(f"momentum {self.momentum:g}")
         if self.seed != Arm.seed:
             parts.append(f"seed {self.seed}")
         return f"{self.task}, {self.base}: {', '.join(parts)}"
@@ -84,17 +77,9 @@ class Federation(Examiner):
         torch.manual_seed(arm.seed)
         super().__init__({**new_training("chat"), "base": describe(BASES.get(arm.base, arm.base))})
         self.arm, self.task, self.steps = arm, task, steps
-        self.recipe.make_optimizer = self.make_optimizer
         # A real site holds out a tenth of its rows.
         sites = list(task.sites.items())[: arm.sites]
         self.sites = {site: [talk_of(task, row) for at, row in enumerate(rows) if at % 10] for site, rows in sites}
-
-    def make_optimizer(self, net: Any, learning_rate: float, examples: int) -> torch.optim.Optimizer:
-        groups = [
-            {"params": [one for name, one in net.named_parameters() if part in name], "lr": factor * learning_rate}
-            for part, factor in (("lora_A", 1), ("lora_B", self.arm.b_factor))
-        ]
-        return torch.optim.AdamW(groups, betas=(self.arm.momentum, 0.999), fused=True)
 
     def updates(self, joint: Arrays, number: int) -> Iterator[Arrays]:
         rate = scheduled_rate(self.arm.rate, {"learning_rate_schedule": "linear"}, number, self.arm.rounds)

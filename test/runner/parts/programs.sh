@@ -72,7 +72,6 @@ part_bench() {
 	else
 		skip "the benchmarks finetune, public-chat and optimizer need the folders banking77 and dialogues in FEDERATED_DATA"
 	fi
-	"$top/bench/run" field-speed --quick --results "$work/finetune" || status=$?
 	"$top/bench/run" gpu --quick --results "$work/finetune" || status=$?
 	if [ -d "${FEDERATED_DATA:-}/mts-dialog" ] && [ -d "$FEDERATED_DATA/dialogues" ]; then
 		"$top/bench/run" tasks --quick --data "$FEDERATED_DATA" --results "$work/finetune" || status=$?
