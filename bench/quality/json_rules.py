@@ -13,9 +13,10 @@ import torch
 from federated import recipes
 from federated._bases import describe, fetch
 from federated._evaluate.scoring.answer_scores import exact_matches, field_counts
-from federated._evaluate.scoring.measures import Figure, Measure, difference, share
+from federated._evaluate.scoring.measures import Measure, difference, share
 from federated._use.answerer import Answerer
 from federated._use.predictors.chat import answer_all
+from federated._util.statistics.intervals import Figure
 from federated._util.statistics.means import numbered
 from federated._workload.declaration import JSON
 from federated.recipes.context import rebind

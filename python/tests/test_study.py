@@ -27,12 +27,13 @@ import federated
 from federated._client.stored_versions import StoredVersion
 from federated._commands import run, simulate
 from federated._evaluate import losses
+from federated._evaluate.scoring.measures import row_share
 from federated._evaluate.verdict import direction
 from federated._local.fed_simulate import partition, saving
 from federated._local.fed_simulate.consortium import Consortium
 from federated._local.fed_simulate.forks import Fork
 from federated._local.fed_simulate.loss_report import figure_text
-from federated._util.statistics.intervals import accuracy_figure, auc_figure, mean_figure
+from federated._util.statistics.intervals import auc_figure, mean_figure
 
 HOSPITALS = "patients.csv --by hospital --target died"
 
@@ -148,7 +149,7 @@ def test_accuracy_has_wilsons_interval_and_copies_add_nothing():
     correct = np.arange(50.0) < 41
     expected = pytest.approx([0.82, *stats.binomtest(41, 50).proportion_ci(method="wilson")], abs=1e-4)
     for copies in (1, 4):
-        assert [*accuracy_figure(correct.repeat(copies), np.arange(50).repeat(copies)).values()] == expected
+        assert [*row_share(correct.repeat(copies), np.arange(50).repeat(copies)).figure.values()] == expected
 
 
 def test_auc_has_delongs_interval_with_ties():
@@ -173,7 +174,7 @@ def test_intervals_cover_the_truth(persons, cases, visits, effect):
         scores = effect * positive + noise
         found = (
             auc_figure(scores, positive, groups),
-            accuracy_figure((scores > effect / 2) == positive, groups),
+            row_share((scores > effect / 2) == positive, groups).figure,
             mean_figure(noise**2, np.ones(len(groups)), groups),
         )
         covered.append([one["low"] <= truth <= one["high"] for one, truth in zip(found, truths, strict=True)])

@@ -10,11 +10,12 @@ import numpy as np
 
 from .._util.statistics import Array
 from .._util.statistics.distributions import Z_95
-from .._util.statistics.intervals import Figure, Figures, accuracy_figure, auc_figure, figure, mean_figure
+from .._util.statistics.intervals import Figure, Figures, auc_figure, figure, mean_figure
 from .._util.statistics.means import paired
-from ..recipes.metrics import UNKNOWN, YES
+from ..recipes.metrics import UNKNOWN, YES, label_accuracies
 from ..recipes.sums import Predictions
 from .held_out import MIN_CASES, are_enough
+from .scoring.measures import row_share
 from .verdict import ALONE, CANNOT_TELL, GAINS, LOSES, MIN_TEST_GROUPS, RELEVANT, TRIVIAL, Gain, direction
 
 
@@ -66,7 +67,7 @@ def constant_model(seen: Predictions, unseen: Predictions) -> Tested:
     else:
         shares = ((seen.actual == YES).sum(0) + 0.5) / ((seen.actual != UNKNOWN).sum(0) + 1)
         losses = -(np.log(np.where(actual == YES, shares, 1 - shares)) * (actual != UNKNOWN)).mean(1)
-        correct = (actual == (shares > 0.5)).sum(1) / (actual != UNKNOWN).sum(1)
+        correct = label_accuracies(shares > 0.5, actual)
     return Tested(losses, ones, correct, unseen._replace(losses=losses, predicted=np.outer(ones, shares)))
 
 
@@ -76,7 +77,7 @@ class LossScorer:
     def figures(self, model: Tested, groups: Array) -> Figures:
         found, predictions = {}, model.predictions
         if np.isfinite(model.correct).all():
-            found["accuracy"] = accuracy_figure(model.correct, np.unique(groups, return_inverse=True)[1])
+            found["accuracy"] = row_share(model.correct, groups).figure
         if predictions is not None:
             predicted, actual = predictions.predicted, predictions.actual
             if predicted.ndim == 1:

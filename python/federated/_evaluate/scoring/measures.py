@@ -5,18 +5,16 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
 import numpy as np
 
 from ..._util.notes import aligned_rows
 from ..._util.statistics import Array
 from ..._util.statistics.distributions import Z_95, student_quantile
-from ..._util.statistics.intervals import MIN_AUC_CASES, auc_figure, figure, mean_figure, wilson
+from ..._util.statistics.intervals import MIN_AUC_CASES, Figure, auc_figure, figure, mean_figure, wilson
 from ..._util.statistics.means import effective_groups, paired
 from ..._util.statistics.ranks import auc_influence
 
-type Figure = dict[str, Any]
 # Fewer groups cannot show how far their items are independent.
 MIN_GROUPS = 20
 # Sums of squares cannot overflow below this size.
@@ -69,6 +67,13 @@ def share(hits: Array, totals: Array, groups: Array) -> Measure | None:
     if count >= MIN_GROUPS and variance > 1e-24:
         count = max(count, min(totals.sum(), value * (1 - value) / variance * (count - 1) / count))
     return Measure(wilson(value, count), influence, groups, step=1 / min(1, totals.mean()))
+
+
+def row_share(hits: Array, groups: Array) -> Measure:
+    """Measure the share of right rows, of which there is at least one. A row can be partly right."""
+    measure = share(hits, np.ones(len(hits)), groups)
+    assert measure
+    return measure
 
 
 def mean_score(scores: Array, groups: Array) -> Measure:

@@ -9,7 +9,7 @@ import numpy as np
 
 from ..._util.notes import aligned_rows
 from ..._util.statistics import Array
-from .measures import figure_text, share
+from .measures import figure_text, row_share
 
 THRESHOLDS = (0.5, 0.8, 0.9, 0.95, 0.99)
 
@@ -40,8 +40,7 @@ def threshold_scores(
 
 
 def share_of_rows(hits: Array, groups: Array) -> dict[str, Any] | None:
-    measure = share(hits, np.ones(len(hits)), np.unique(groups, return_inverse=True)[1])
-    return measure.figure if measure else None
+    return row_share(hits, groups).figure if len(hits) else None
 
 
 def threshold_table(model: str, scores: Sequence[Mapping[str, Any]]) -> list[str]:

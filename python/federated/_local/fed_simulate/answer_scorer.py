@@ -11,7 +11,7 @@ import numpy as np
 from ..._evaluate.scoring.answer_scores import Case, answer_measures, majority
 from ..._evaluate.scoring.measures import Measure, differences, figures_of
 from ..._evaluate.scoring.next_step import ENOUGH_EXAMPLES
-from ..._evaluate.verdict import ALONE, CANNOT_TELL, GAINS, LOSES, MIN_TEST_GROUPS, NEGLIGIBLE, Gain
+from ..._evaluate.verdict import ALONE, CANNOT_TELL, GAINS, LOSES, MIN_TEST_GROUPS, NEGLIGIBLE, Gain, direction
 from ..._util.statistics import Array
 from ..._util.statistics.intervals import Figures
 from ..._util.statistics.means import effective_groups
@@ -44,7 +44,7 @@ class AnswerScorer:
     schema: str = ""
 
     def measures(self, model: Answered, groups: Array) -> dict[str, Measure]:
-        return answer_measures(model.cases, np.unique(groups, return_inverse=True)[1], self.kind, self.schema)
+        return answer_measures(model.cases, groups, self.kind, self.schema)
 
     def figures(self, model: Answered, groups: Array) -> Figures:
         return figures_of(self.measures(model, groups))
@@ -66,6 +66,6 @@ class AnswerScorer:
         if count < MIN_TEST_GROUPS or gain["low"] is None:
             return Gain(gain, CANNOT_TELL, by_metric=by_metric, majority_accuracy=baseline)
         is_skilled = has_skill(own[self.main_score].figure["value"], baseline)
-        verdict = LOSES if gain["high"] < 0 else GAINS if gain["low"] > 0 and is_skilled else CANNOT_TELL
+        verdict = LOSES if direction(gain) < 0 else GAINS if direction(gain) > 0 and is_skilled else CANNOT_TELL
         is_ruled_out = gain["high"] <= NEGLIGIBLE and count >= ENOUGH_EXAMPLES and is_skilled
         return Gain(gain, verdict, [ALONE] if is_ruled_out else [], by_metric=by_metric, majority_accuracy=baseline)

@@ -6,10 +6,11 @@ import random
 from typing import TYPE_CHECKING, Any
 
 from ..._evaluate.scoring.answer_scores import answer_measures, majority, references_of, scored_answer
-from ..._evaluate.scoring.measures import Figure, figures_of
+from ..._evaluate.scoring.measures import figures_of
 from ..._read.conversations.prompts import ToolCalls, prompt_of
 from ..._read.split import Examples
 from ..._use.answerer import Answerer
+from ..._util.statistics.intervals import Figure
 from ..._util.statistics.means import numbered
 from ..._workload.declaration import LABEL
 

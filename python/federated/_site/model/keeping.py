@@ -14,10 +14,11 @@ from ..._bases.memory import free_memory
 from ..._client.connections.coordinator import Coordinator
 from ..._client.stored_versions import training_at
 from ..._evaluate.scores import Scores, recipe_scores
-from ..._evaluate.scoring.measures import LABELS, difference, mean_score, share
+from ..._evaluate.scoring.measures import LABELS, difference, mean_score, row_share
+from ..._evaluate.verdict import direction
 from ..._island.models import Model, adapt
 from ..._read.cells import Array
-from ..._util.statistics.means import paired
+from ..._util.statistics.intervals import mean_figure
 from ..._workload.declaration import TEXT
 from ...errors import FederatedError
 from ...recipes.persons import person_numbers
@@ -33,9 +34,6 @@ from .splits import has_old_split
 if TYPE_CHECKING:
     from ...recipes.chat.trainer import ChatTrainer
     from ..task_test import SiteTest
-
-# A loss must rise by more than this share to count as worse.
-NEGLIGIBLE_RISE = 0.02
 
 
 def may_keep(site: Site, workload: Mapping[str, Any], current: Mapping[str, Any], own: Mapping[str, Any]) -> bool:
@@ -134,9 +132,9 @@ class VersionTrial:
         if np.isfinite(new.correct).all() and np.isfinite(old.correct).all():
             return lower_score("accuracy", new.correct, old.correct, self.persons)
         after, before = new.mean_losses[0], old.mean_losses[0]
-        change = paired(new.losses[:, 0] - old.losses[:, 0], new.weights, self.persons)
+        gain = mean_figure(old.losses[:, 0] - new.losses[:, 0], new.weights, self.persons)
         has_diverged = np.isfinite(before) and not np.isfinite(after)
-        if has_diverged or (change.low > 0 and change.mean > NEGLIGIBLE_RISE * abs(before)):
+        if has_diverged or direction(gain, abs(before)) < 0:
             return f"its loss on {len(self.persons):,} of your rows is {after:.3g} instead of {before:.3g}"
         return None
 
@@ -145,11 +143,7 @@ def lower_score(metric: str, new: Array, old: Array, persons: Array) -> str | No
     """Describe a fall in a score of each row, if the interval of fed ask --compare excludes 0."""
     if len(set(persons)) < MIN_PERSONS:
         return None
-    after, before = (
-        mean_score(one, persons) if metric == "rouge_l" else share(one, np.ones(len(one)), persons)
-        for one in (new, old)
-    )
-    assert after and before
-    if (high := difference(after, before)["high"]) is None or high >= 0:
+    measure = mean_score if metric == "rouge_l" else row_share
+    if direction(difference(measure(new, persons), measure(old, persons))) >= 0:
         return None
     return f"its {LABELS[metric]} on {len(new):,} of your rows is {new.mean():.3f} instead of {old.mean():.3f}"

@@ -37,13 +37,6 @@ def wilson(share: float, count: float) -> Figure:
     return figure(share, low if share > 0 else 0, high if share < 1 else 1)
 
 
-def accuracy_figure(correct: Array, groups: Array) -> Figure:
-    """Return Wilson's interval for the number of independent rows that would have the same variance."""
-    share = float(correct.mean())
-    variance = float(np.square(np.bincount(groups, correct - share) / len(correct)).sum())
-    return wilson(share, min(len(correct), share * (1 - share) / variance) if variance else groups.max() + 1)
-
-
 def auc_figure(scores: Array, is_positive: Array, groups: Array) -> Figure:
     """Return the AUC with DeLong's variance for clusters (Obuchowski 1997), on the logit scale."""
     if np.isnan(scores).any():
