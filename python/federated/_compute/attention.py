@@ -5,13 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, cast
 
 import torch
 from torch import Tensor
+from torch.nn import Module
 from torch.nn.attention import varlen
 from torch.nn.functional import scaled_dot_product_attention
 from transformers import AttentionInterface
+
+from .model import LanguageModel
 
 IMPLEMENTATION = "federated"
 # FlashAttention needs at least this compute capability, and takes heads up to this size.
@@ -23,7 +26,7 @@ type Attend = Callable[..., Tensor]
 
 
 def dispatch(
-    layer: Any, query: Tensor, key: Tensor, value: Tensor, mask: Tensor | None, *, attend: Attend, **options: Any
+    layer: Module, query: Tensor, key: Tensor, value: Tensor, mask: Tensor | None, *, attend: Attend, **options: Any
 ) -> tuple[Tensor, None]:
     if mask is not None:
         raise NotImplementedError("the layer has an attention mask of its own")
@@ -34,7 +37,7 @@ AttentionInterface.register(IMPLEMENTATION, dispatch)
 
 
 @contextmanager
-def own_attention(net: Any) -> Iterator[None]:
+def own_attention(net: LanguageModel) -> Iterator[None]:
     """Let the model's attention layers call the function that a forward pass gets as its argument `attend`."""
     config = net.config.get_text_config()
     usual, config._attn_implementation = config._attn_implementation, IMPLEMENTATION  # noqa: SLF001
@@ -80,9 +83,17 @@ class Segments:
         suits_flash = size == value.shape[2] and size <= MAX_FLASH_HEAD and size % 8 == 0
         if suits_flash and has_flash_attention(query.device, query.dtype):
             offsets = self.query_offsets, self.key_offsets, self.queries, self.keys
-            options = {"window_size": (-1, 0), "enable_gqa": True, "seqused_k": self.key_counts}
-            output: Tensor = varlen.varlen_attn(query, key, value, *offsets, scale=scale, **options)
-            return output
+            flashed = varlen.varlen_attn(
+                query,
+                key,
+                value,
+                *offsets,
+                scale=scale,
+                window_size=(-1, 0),
+                enable_gqa=True,
+                seqused_k=self.key_counts,
+            )
+            return cast(Tensor, flashed)
         if self.bias is None:
             self.bias = query.new_zeros(self.queries, self.keys).masked_fill_(~self.mask(), -torch.inf)
         # The heads that share their keys form a batch, because the efficient kernel with a mask has no such groups.

@@ -68,7 +68,7 @@ class GraphPool:
     def __init__(self, size: int = 0) -> None:
         self.size = size
         self.handle: Any = None
-        self.stream: Any = None
+        self.stream: torch.cuda.Stream | None = None
 
     def capture[T](self, compute: Callable[[], T]) -> tuple[Callable[[], None], T]:
         """Return a function that repeats the computation, and the tensors into which it writes its result."""

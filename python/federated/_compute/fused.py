@@ -13,7 +13,7 @@ from contextlib import suppress
 from functools import cache
 from inspect import signature
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 import torch
@@ -79,7 +79,7 @@ class FusedLoraLinear(Linear):
         is_plain = names == ["default"] and not (args or kwargs or self.disable_adapters or self.merged)
         needs_no_cast = x.dtype == base.weight.dtype == multiplied_type(x)
         if not is_plain or not needs_no_cast or base.weight.requires_grad:
-            return super().forward(x, *args, **kwargs)
+            return cast(Tensor, super().forward(x, *args, **kwargs))
         a, b, scale = self.lora_A["default"].weight, self.lora_B["default"].weight, self.scaling["default"]
         output: Tensor = LoraFunction.apply(x, base.weight, base.bias, a, b, scale)
         return output

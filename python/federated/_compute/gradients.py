@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
 
 import torch
 from torch import Tensor
+from torch.nn import Module
 
 
 class Closure(torch.nn.Module):
     """Runs any function as a model's forward pass, so that `functional_call` can replace the weights around it."""
 
-    def __init__(self, net: Any) -> None:
+    def __init__(self, net: Module) -> None:
         super().__init__()
         self.net = net
 
@@ -40,7 +40,7 @@ class FlatGradient:
         # An optimizer skips a parameter without a gradient, but would decay one whose gradient is zero.
         self.is_used = [True] * len(self.parameters)
 
-    def compute(self, net: Any, token_losses: Callable[[], Tensor], dtype: torch.dtype) -> Tensor:
+    def compute(self, net: Module, token_losses: Callable[[], Tensor], dtype: torch.dtype) -> Tensor:
         """Write the gradient of the sum of the losses to `latest`, and return them. The weights act in `dtype`."""
         with torch.no_grad():
             vector = flattened(self.parameters).to(dtype)

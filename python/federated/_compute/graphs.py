@@ -12,6 +12,7 @@ from weakref import WeakSet
 
 import torch
 from torch import Tensor
+from torch.nn import Module
 
 from .._bases.memory import CAPTURE_LOCK, free_memory, is_out_of_memory
 from .._read.cells import Array
@@ -78,11 +79,11 @@ def require_close(name: str, found: Tensor, expected: Tensor, tolerance: float) 
         raise MismatchError(f"its {name} differ by {error / max(size, 1e-30):.1%} from the ordinary computation")
 
 
-def addresses(net: Any) -> tuple[int, ...]:
+def addresses(net: Module) -> tuple[int, ...]:
     return tuple(tensor.data_ptr() for tensor in chain(net.parameters(), net.buffers()))
 
 
-def switches(net: Any) -> tuple[bool, ...]:
+def switches(net: Module) -> tuple[bool, ...]:
     """Return the settings that change which operations a model runs."""
     layers = (one for one in net.modules() if hasattr(one, "lora_A"))
     return tuple(flag for layer in layers for flag in (layer.disable_adapters, layer.merged))
@@ -100,7 +101,7 @@ class GraphCache:
         with CAPTURE_LOCK:
             CACHES.add(self)
 
-    def follow(self, net: Any) -> None:
+    def follow(self, net: Module) -> None:
         """Drop the graphs if the model has changed by more than the values of its tensors."""
         if (state := (addresses(net), switches(net))) != self.state:
             self.state = state

@@ -7,10 +7,12 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 import torch
+from torch.nn import Module
 
 from .._read.cells import Array
 from .._util.values import is_a
 from ..errors import FederatedError
+from .model import LanguageModel
 
 # Activations get this share of the memory that the weights leave. The rest is for the backward pass, the optimizer and
 # other programs.
@@ -46,7 +48,7 @@ class ExampleSizes(NamedTuple):
     logit_bytes: int
 
 
-def weight_bytes(net: Any) -> int:
+def weight_bytes(net: Module) -> int:
     return sum(parameter.nbytes for parameter in net.parameters())
 
 
@@ -62,7 +64,7 @@ def cached_values(config: Any, width: int) -> int:
     return 2 * key_width * setting("num_hidden_layers", 1)
 
 
-def saved_bytes(net: Any, forward: Callable[[], object]) -> int:
+def saved_bytes(net: Module, forward: Callable[[], object]) -> int:
     """Return the bytes that a forward pass saves for the backward pass. None is kept, so any size can be measured."""
     weights = {parameter.untyped_storage().data_ptr() for parameter in net.parameters()}
     sizes = []
@@ -71,12 +73,12 @@ def saved_bytes(net: Any, forward: Callable[[], object]) -> int:
         if tensor.untyped_storage().data_ptr() not in weights:
             sizes.append(tensor.nbytes)
 
-    with torch.enable_grad(), torch.autograd.graph.saved_tensors_hooks(count, lambda _: None):
+    with torch.enable_grad(), torch.autograd.graph.saved_tensors_hooks(count, lambda _: torch.empty(0)):
         forward()
     return max(1, sum(sizes))
 
 
-def measure_budget(net: Any, sizes: ExampleSizes, measure: Callable[[int], int], memory: int) -> MemoryBudget:
+def measure_budget(net: Module, sizes: ExampleSizes, measure: Callable[[int], int], memory: int) -> MemoryBudget:
     """Return the budget of a micro-batch, and turn checkpointing on if an example does not fit without it.
 
     `measure` returns the saved bytes of the example with an index. The budget goes by the device's total `memory`, and
@@ -113,17 +115,17 @@ def measure_budget(net: Any, sizes: ExampleSizes, measure: Callable[[int], int],
     )
 
 
-def transformer_of(net: Any) -> Any:
+def transformer_of(net: Module) -> Any:
     """Return the outermost model of transformers in a module, or None if there is none."""
     return next((part for part in net.modules() if is_a(part, "transformers", "PreTrainedModel")), None)
 
 
-def set_checkpointing(base: Any, is_on: bool) -> None:
+def set_checkpointing(base: LanguageModel, is_on: bool) -> None:
     if is_on and not has_checkpointing(base):
         base.activation_checkpointing_enable({"use_reentrant": False})
     elif not is_on and has_checkpointing(base):
         base.activation_checkpointing_disable()
 
 
-def has_checkpointing(base: Any) -> bool:
+def has_checkpointing(base: LanguageModel) -> bool:
     return bool(base.is_activation_checkpointing)

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
-from typing import Any
 
 import torch
 
+from .model import LanguageModel
+
 
 @contextmanager
-def evaluating(net: Any, as_base: bool = False) -> Iterator[None]:
+def evaluating(net: LanguageModel, as_base: bool = False) -> Iterator[None]:
     """Evaluate a model or its base in the middle of a round. PEFT would unfreeze the tensors that rest in it."""
     was_training, flags = net.training, [(one, one.requires_grad) for one in net.parameters()]
     try:

@@ -18,9 +18,11 @@ from typing import Any, NamedTuple
 import numpy as np
 import torch
 from torch import Tensor
+from torch.nn import Module
 from torch.nn.functional import scaled_dot_product_attention
 
 from .memory import has_checkpointing, transformer_of
+from .model import LanguageModel
 from .precision import autocast, compute_type, device_of
 
 # Beyond this, a model may use a token's index in place of its position, as Llama 4's attention temperature does. The
@@ -165,7 +167,7 @@ class PackedSequence:
         return Block(end - start, torch.tensor(keys, device=device), mask)
 
 
-def packed_logits(net: Any, rows: Sequence[ScoredRow], block_size: int | None = None) -> Tensor:
+def packed_logits(net: LanguageModel, rows: Sequence[ScoredRow], block_size: int | None = None) -> Tensor:
     """Return the logits at the positions of each row in turn, in float32."""
     packed, device = PackedSequence(rows), device_of(net)
     packed.fill(multiple := length_multiple(net, device))
@@ -178,15 +180,15 @@ def packed_logits(net: Any, rows: Sequence[ScoredRow], block_size: int | None = 
     return (logits if scored == packed.needed else logits[: len(packed.needed)]).float()
 
 
-def length_multiple(net: Any, device: str) -> int:
+def length_multiple(net: LanguageModel, device: str) -> int:
     return LENGTH_MULTIPLE if device == "cpu" and net.get_input_embeddings().weight.dtype == torch.bfloat16 else 1
 
 
-def logits_at(net: Any, needed: Tensor, **inputs: Any) -> Tensor:
+def logits_at(net: LanguageModel, needed: Tensor, **inputs: Any) -> Tensor:
     """Return the logits of these tokens, which are counted through all rows. All would take a third of the time."""
     is_selected = False
 
-    def select(module: Any, arguments: tuple[Any, ...]) -> tuple[Any, ...]:
+    def select(module: Module, arguments: tuple[Tensor, ...]) -> tuple[Tensor, ...]:
         nonlocal is_selected
         is_selected = True
         return (arguments[0].flatten(0, 1).index_select(0, needed).unsqueeze(0), *arguments[1:])
@@ -198,18 +200,18 @@ def logits_at(net: Any, needed: Tensor, **inputs: Any) -> Tensor:
 
 
 @contextmanager
-def last_mlp_at(net: Any, needed: Tensor) -> Iterator[None]:
+def last_mlp_at(net: LanguageModel, needed: Tensor) -> Iterator[None]:
     """Compute the last layer's MLP only at these indexes, because no other token reads its result."""
     base, length = transformer_of(net), 0
     last = getattr(base.get_decoder(), "layers", [None])[-1]
     mlp = getattr(last, "mlp", None) or getattr(last, "shared_mlp", None)
 
-    def gather(module: Any, arguments: tuple[Any, ...]) -> tuple[Any, ...]:
+    def gather(module: Module, arguments: tuple[Tensor, ...]) -> tuple[Tensor, ...]:
         nonlocal length
         length = arguments[0].shape[1]
         return (arguments[0].index_select(1, needed), *arguments[1:])
 
-    def scatter(module: Any, arguments: Any, output: Tensor) -> Tensor:
+    def scatter(module: Module, arguments: object, output: Tensor) -> Tensor:
         return output.new_zeros(1, length, output.shape[2]).index_copy(1, needed, output)
 
     with ExitStack() as hooks:
@@ -244,7 +246,7 @@ def packed_lengths(groups: Iterable[Sequence[ScoredRow]], max_length: float) -> 
         yield max(1, added, sum(len(row.positions) for row in rows))
 
 
-def max_packed_length(net: Any) -> float:
+def max_packed_length(net: LanguageModel) -> float:
     """Return the length up to which rows can be packed for this model, which is 0 if none can."""
     modes = [(module, module.training) for module in net.modules()]
     try:
@@ -262,14 +264,14 @@ def max_packed_length(net: Any) -> float:
     return min(windows) if passes else 0
 
 
-def passes_trial(net: Any) -> bool:
+def passes_trial(net: LanguageModel) -> bool:
     """Return whether the second of two packed rows has its own logits, and does not depend on the first."""
     first = len(net.get_input_embeddings().weight) // 2
     ids = list(range(first, first + PREFIX + 2 * BRANCH))
     rows = [ids[: PREFIX + BRANCH], ids[:PREFIX] + ids[-BRANCH:]]
     positions, embeddings = range(PREFIX, PREFIX + BRANCH), []
 
-    def record(module: Any, arguments: Any, output: Tensor) -> Tensor:
+    def record(module: Module, arguments: object, output: Tensor) -> Tensor:
         embeddings.append(output.detach().requires_grad_())
         # Some models scale their embeddings in place.
         return embeddings[-1].clone()

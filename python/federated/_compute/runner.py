@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Any
 from weakref import WeakKeyDictionary, finalize
 
 from torch import Tensor
@@ -12,6 +11,7 @@ from .gradients import FlatGradient
 from .graphs import GraphCache
 from .losses import LossCap
 from .memory import MemoryBudget, has_checkpointing, transformer_of
+from .model import LanguageModel
 from .packing import ScoredRow, UnpackableError, max_packed_length, packed_lengths, packed_logits
 from .precision import device_of
 from .step import EvaluationStep, GraphedPass, TrainingStep
@@ -37,7 +37,7 @@ class ModelRunner:
     def can_pack(self, rows: Sequence[ScoredRow]) -> bool:
         return bool(rows) and any(self.packed_lengths([rows]))
 
-    def packed_logits(self, net: Any, rows: Sequence[ScoredRow]) -> Tensor | None:
+    def packed_logits(self, net: LanguageModel, rows: Sequence[ScoredRow]) -> Tensor | None:
         """Return the rows' logits from one packed sequence, or None if they must be padded instead."""
         if not self.can_pack(rows):
             return None
@@ -48,18 +48,20 @@ class ModelRunner:
             self.max_packed_length = 0
             return None
 
-    def has_graphs(self, net: Any) -> bool:
+    def has_graphs(self, net: LanguageModel) -> bool:
         is_usable = self.max_packed_length > 0 and self.graphs.is_enabled
         # Checkpointing saves the state of the random generator, which a capture forbids.
         return is_usable and device_of(net) == "cuda" and not has_checkpointing(transformer_of(net))
 
-    def evaluation(self, net: Any, budget: MemoryBudget) -> GraphedPass | None:
+    def evaluation(self, net: LanguageModel, budget: MemoryBudget) -> GraphedPass | None:
         """Begin an evaluation with graphs, or return None if the model has none."""
         if not self.has_graphs(net):
             return None
         return GraphedPass(net, self.graphs, EvaluationStep(), budget, self.can_pack)
 
-    def training(self, net: Any, budget: MemoryBudget, cap: LossCap, is_isolated: bool = False) -> GraphedPass | None:
+    def training(
+        self, net: LanguageModel, budget: MemoryBudget, cap: LossCap, is_isolated: bool = False
+    ) -> GraphedPass | None:
         """Begin a round with graphs, or return None if the model has none."""
         if not self.has_graphs(net):
             return None
@@ -74,10 +76,10 @@ class ModelRunner:
 
 
 # The recipes of all tenants share a model, and with it its runner.
-RUNNERS = WeakKeyDictionary[Any, ModelRunner]()
+RUNNERS = WeakKeyDictionary[LanguageModel, ModelRunner]()
 
 
-def runner_of(net: Any) -> ModelRunner:
+def runner_of(net: LanguageModel) -> ModelRunner:
     """Return a model's runner. The first call tries whether its rows can be packed."""
     if net not in RUNNERS:
         RUNNERS[net] = runner = ModelRunner(max_packed_length(net))

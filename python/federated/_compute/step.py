@@ -14,6 +14,7 @@ from typing import Any
 
 import torch
 from torch import Tensor
+from torch.nn import Module
 
 from .attention import Segments, by_token, own_attention
 from .gradients import FlatGradient, flattened
@@ -21,6 +22,7 @@ from .graphs import Graph, GraphCache, require_close
 from .layout import StepInputs, StepShape, TokenBatch, TreeLayout, blank_vector
 from .losses import LossCap, capped_losses, losses_and_hits
 from .memory import MemoryBudget, cached_values
+from .model import LanguageModel
 from .packing import ScoredRow, logits_at, packed_logits
 from .precision import autocast, compute_type, device_of
 
@@ -34,12 +36,12 @@ OVERHEAD = 1.5
 LOGIT_BYTES = 12
 
 
-def fixed_logits(net: Any, inputs: StepInputs[Tensor]) -> Tensor:
+def fixed_logits(net: LanguageModel, inputs: StepInputs[Tensor]) -> Tensor:
     """Return the logits of the scored tokens."""
     offsets = inputs.query_offsets.int(), inputs.key_offsets.int()
     segments = Segments(*offsets, None, len(inputs.ids), len(inputs.keys))
 
-    def attend(layer: Any, query: Tensor, key: Tensor, value: Tensor, **options: Any) -> Tensor:
+    def attend(layer: Module, query: Tensor, key: Tensor, value: Tensor, **options: Any) -> Tensor:
         keys, values = (by_token(one).index_select(0, inputs.keys) for one in (key, value))
         return segments.attend(by_token(query), keys, values, options.get("scaling")).unsqueeze(0)
 
@@ -52,15 +54,15 @@ def fixed_logits(net: Any, inputs: StepInputs[Tensor]) -> Tensor:
 class EvaluationStep:
     """Computes each token's loss, and whether its label is the likeliest token."""
 
-    def fixed(self, net: Any, shape: StepShape, vector: Tensor) -> tuple[Tensor, ...]:
+    def fixed(self, net: LanguageModel, shape: StepShape, vector: Tensor) -> tuple[Tensor, ...]:
         inputs = shape.split(vector)
         with torch.no_grad():
             return losses_and_hits(fixed_logits(net, inputs), inputs.labels)
 
-    def needed_bytes(self, net: Any, shape: StepShape, budget: MemoryBudget) -> float:
+    def needed_bytes(self, net: LanguageModel, shape: StepShape, budget: MemoryBudget) -> float:
         return LOGIT_BYTES * shape.scored * len(net.get_output_embeddings().weight)
 
-    def check(self, net: Any, batch: TokenBatch, losses: Tensor) -> None:
+    def check(self, net: LanguageModel, batch: TokenBatch, losses: Tensor) -> None:
         with torch.no_grad():
             expected, _ = losses_and_hits(packed_logits(net, batch.rows), as_tensor(batch.labels, losses))
         require_close("losses", losses, expected, LOSS_TOLERANCE[compute_type(net).itemsize])
@@ -73,7 +75,7 @@ class TrainingStep:
     gradient: FlatGradient
     cap: LossCap
 
-    def fixed(self, net: Any, shape: StepShape, vector: Tensor) -> tuple[Tensor, ...]:
+    def fixed(self, net: LanguageModel, shape: StepShape, vector: Tensor) -> tuple[Tensor, ...]:
         inputs = shape.split(vector)
 
         def token_losses() -> Tensor:
@@ -83,12 +85,12 @@ class TrainingStep:
         with torch.enable_grad():
             return (self.gradient.compute(net, token_losses, compute_type(net)),)
 
-    def needed_bytes(self, net: Any, shape: StepShape, budget: MemoryBudget) -> float:
+    def needed_bytes(self, net: LanguageModel, shape: StepShape, budget: MemoryBudget) -> float:
         width = net.get_input_embeddings().weight.shape[1]
         key_bytes = cached_values(net.config.get_text_config(), width) * compute_type(net).itemsize
         return float((shape.length + budget.answer_cost * shape.scored) * budget.token_bytes + shape.keys * key_bytes)
 
-    def check(self, net: Any, batch: TokenBatch, losses: Tensor) -> None:
+    def check(self, net: LanguageModel, batch: TokenBatch, losses: Tensor) -> None:
         labels, firsts, barred = (as_tensor(one, losses) for one in (batch.labels, batch.firsts, batch.barred))
         with torch.enable_grad():
             expected = capped_losses(packed_logits(net, batch.rows), labels, firsts, barred, self.cap)
@@ -115,7 +117,7 @@ def with_wrong_labels(batch: TokenBatch, vocabulary: int) -> TokenBatch:
 class GraphedPass:
     """Replays the micro-batches of one round or evaluation. It checks the first one, and each new graph."""
 
-    net: Any
+    net: LanguageModel
     cache: GraphCache
     kind: EvaluationStep | TrainingStep
     budget: MemoryBudget

@@ -5,12 +5,12 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Iterator, Sequence
-from typing import Any
 
 from torch import Tensor
 from transformers import DynamicCache, DynamicLayer, RepetitionPenaltyLogitsProcessor
 
 from ..graphs import MismatchError
+from ..model import LanguageModel
 from .choice import append_tokens, with_sampling
 from .drafts import AnswerDraft
 from .padded import padded
@@ -24,12 +24,12 @@ KNOWN_SETTINGS = {
 }  # fmt: skip
 
 
-def has_known_settings(net: Any) -> bool:
+def has_known_settings(net: LanguageModel) -> bool:
     """Tell whether the next token depends only on the tokens so far, and not on where the prompt has ended."""
     return not net.config.is_encoder_decoder and net.generation_config.to_diff_dict().keys() <= KNOWN_SETTINGS
 
 
-def has_plain_decoding(net: Any) -> bool:
+def has_plain_decoding(net: LanguageModel) -> bool:
     """Rule out what a short trial cannot see: settings, windows and rotary frequencies that act only on long texts."""
     config = net.config.get_text_config()
     return (
@@ -52,7 +52,7 @@ def step_counts(unread: Sequence[int], total: int) -> list[int]:
 class ContinuousBatch[Cache](ABC):
     """Holds the rows that are being answered, each with its cache. A draft can join `waiting` between any two steps."""
 
-    def __init__(self, net: Any, max_rows: int) -> None:
+    def __init__(self, net: LanguageModel, max_rows: int) -> None:
         self.net, self.max_rows = net, max_rows
         self.waiting = deque[AnswerDraft]()
         self.rows: list[tuple[Cache, AnswerDraft]] = []

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from itertools import islice, takewhile
-from typing import Any
 
 from torch import Tensor
 
 from ..._bases.memory import is_out_of_memory
+from ..model import LanguageModel
 from .continuous import ContinuousBatch, step_counts
 from .drafts import AnswerDraft
 from .row_caches import CACHE_GROWTH, RowCache, next_logits
@@ -27,7 +27,7 @@ def shared_prefix(rows: Sequence[list[int]]) -> list[int]:
 class CpuBatch(ContinuousBatch[RowCache]):
     """Keeps its rows within the limits on rows and on tokens. The longest row does not count, as it always fits."""
 
-    def __init__(self, net: Any) -> None:
+    def __init__(self, net: LanguageModel) -> None:
         super().__init__(net, BATCH_ROWS)
         self.begin([])
 

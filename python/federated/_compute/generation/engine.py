@@ -9,6 +9,7 @@ from typing import Any
 
 from ..._bases.memory import free_memory, is_out_of_memory
 from ..graphs import LOG, NO_MEMORY, describe_failure, release_graphs
+from ..model import LanguageModel
 from .continuous import ContinuousBatch, has_plain_decoding
 from .cpu_batch import CpuBatch, shared_prefix
 from .drafts import AnswerDraft
@@ -22,7 +23,7 @@ BATCHES: dict[str, type[CpuBatch | GpuBatch]] = {"cpu": CpuBatch, "cuda": GpuBat
 class GenerationEngine:
     """Batches continuously if the model passes a trial on the tokens `sample`, and otherwise pads."""
 
-    def __init__(self, net: Any, sample: list[int], context_length: float) -> None:
+    def __init__(self, net: LanguageModel, sample: list[int], context_length: float) -> None:
         self.net, self.sample = net, sample
         self.padded = PaddedBatches(net, sample, context_length)
         # Batches are used again, because those of a GPU keep their graphs. Each thread needs its own.

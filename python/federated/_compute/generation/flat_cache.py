@@ -15,11 +15,13 @@ from typing import Any, NamedTuple
 import numpy as np
 import torch
 from torch import Tensor
+from torch.nn import Module
 
 from ..._read.cells import Array
 from ..attention import Segments, by_token, has_flash_attention, own_attention
 from ..graphs import GraphCache, require_close
 from ..layout import padded_to
+from ..model import LanguageModel
 from ..packing import logits_at
 from .running import ROUNDING, running
 
@@ -87,12 +89,12 @@ class DecodeShape(NamedTuple):
 class FlatCache:
     """Holds the keys and values of all rows, and the graphs that read and write them."""
 
-    def __init__(self, net: Any, max_rows: int, max_tokens: int) -> None:
+    def __init__(self, net: LanguageModel, max_rows: int, max_tokens: int) -> None:
         self.net, self.max_rows = net, max_rows
         self.max_cells = FILLER_CELLS + max_tokens
         self.cells = min(FIRST_CELLS, self.max_cells)
         # Each layer gets its keys and values in the first step, as tensors of the shape (cells, heads, size).
-        self.layers: dict[Any, list[Tensor]] = {}
+        self.layers: dict[Module, list[Tensor]] = {}
         self.graphs = GraphCache()
 
     def allocate(self, size: int, used: Sequence[Region]) -> Region | None:
@@ -159,7 +161,7 @@ class FlatCache:
         offsets = inputs.query_offsets.int(), inputs.key_offsets.int(), inputs.key_counts.int()
         segments = Segments(*offsets, shape.length, shape.cells)
 
-        def attend(layer: Any, query: Tensor, key: Tensor, value: Tensor, **options: Any) -> Tensor:
+        def attend(layer: Module, query: Tensor, key: Tensor, value: Tensor, **options: Any) -> Tensor:
             if options.get("sliding_window"):
                 raise NotImplementedError("the layer does not attend to all earlier tokens")
             new = [by_token(one).to(value.dtype) for one in (key, value)]

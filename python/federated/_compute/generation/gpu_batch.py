@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from bisect import insort
 from collections.abc import Iterator
-from typing import Any
 
 from torch import Tensor
 
+from ..model import LanguageModel
 from .continuous import ContinuousBatch, step_counts
 from .flat_cache import STEP_LENGTHS, FlatCache, Region
 from .running import batch_limits
@@ -19,7 +19,7 @@ MIN_ROOM = 128
 class GpuBatch(ContinuousBatch[Region]):
     """Keeps its rows in the order of their regions."""
 
-    def __init__(self, net: Any) -> None:
+    def __init__(self, net: LanguageModel) -> None:
         rows, tokens = batch_limits(net)
         super().__init__(net, rows)
         self.cache = FlatCache(net, rows, tokens)

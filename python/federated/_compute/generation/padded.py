@@ -9,10 +9,12 @@ from typing import Any
 
 import torch
 from torch import Tensor
+from torch.nn import Module
 
 from ..._bases.fallback import with_cpu_fallback
 from ..._bases.memory import is_out_of_memory
 from ..graphs import with_memory_of_graphs
+from ..model import LanguageModel
 from .choice import append_tokens, with_sampling
 from .drafts import AnswerDraft
 from .running import LOCK, batch_limits, is_rounding, may_regroup, running
@@ -23,7 +25,7 @@ FIRST_PASS_TOKENS = 256
 SEARCHES = ("beam_search", "beam_sample", "assisted_generation")
 
 
-def padded(rows: Sequence[list[int]], device: Any) -> dict[str, Tensor]:
+def padded(rows: Sequence[list[int]], device: torch.device) -> dict[str, Tensor]:
     """Pad each row on the left with its own first token, so that a repetition penalty sees no further token."""
     width = max(map(len, rows))
     ids = [row[:1] * (width - len(row)) + row for row in rows]
@@ -43,7 +45,7 @@ class Recorder:
     def __init__(self, drafts: Sequence[AnswerDraft]) -> None:
         self.drafts = drafts
 
-    def keep_logits(self, module: Any, inputs: Any, output: Any) -> None:
+    def keep_logits(self, module: Module, inputs: Any, output: Any) -> None:
         self.logits = output.logits[:, -1].clone()
 
     def __call__(self, ids: Tensor, scores: Any, **_: Any) -> Tensor:
@@ -54,7 +56,7 @@ class Recorder:
 class PaddedBatches:
     """Answers prompts of similar length together. A batch lasts until its last row is finished."""
 
-    def __init__(self, net: Any, sample: list[int], context_length: float) -> None:
+    def __init__(self, net: LanguageModel, sample: list[int], context_length: float) -> None:
         self.net, self.sample, self.context_length = net, sample, context_length
         self.is_search = net.generation_config.get_generation_mode() in SEARCHES
         self.max_rows, self.max_tokens = batch_limits(net)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import partial
-from typing import Any
 
 import torch
 from torch import Tensor
 
 from ..._bases.loading import device_memory
+from ..model import LanguageModel
 from .running import BATCH_ROWS, is_emulated, is_rounding
 
 # The packed weights are a copy, which may take this share of the memory. A site may be training beside the model.
@@ -21,7 +21,7 @@ def packed_linear(weight: Tensor, bias: Tensor | None, x: Tensor) -> Tensor:
     return output
 
 
-def prepack(net: Any) -> None:
+def prepack(net: LanguageModel) -> None:
     """Speed up the linear layers of a model whose weights and device will not change any more."""
     if net.device.type != "cpu" or is_emulated(net):
         return
@@ -34,7 +34,7 @@ def prepack(net: Any) -> None:
             weight = torch.ops.mkldnn._reorder_linear_weight(layer.weight, BATCH_ROWS)  # noqa: SLF001
             forward, sample = partial(packed_linear, weight, layer.bias), layer.weight[None, :2]
             if is_rounding(layer(sample), forward(sample), torch.bfloat16):
-                layer.forward = forward
+                layer.forward = forward  # type: ignore[method-assign]
 
 
 def is_plain_bfloat16(weight: Tensor) -> bool:

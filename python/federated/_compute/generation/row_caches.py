@@ -9,9 +9,11 @@ from typing import Any
 
 import torch
 from torch import Tensor
+from torch.nn import Module
 from transformers.integrations.sdpa_attention import sdpa_attention_forward
 
 from ..attention import own_attention
+from ..model import LanguageModel
 from .running import running
 
 # A cache grows by so many tokens at a time, because growing copies it.
@@ -24,12 +26,12 @@ class RowCache:
     def __init__(self, prefix: RowCache | None = None, length: int = 0) -> None:
         """Begin with the first `length` tokens of another cache."""
         self.length = length
-        self.layers: dict[Any, list[Tensor]] = {}
+        self.layers: dict[Module, list[Tensor]] = {}
         if prefix:
             # These views have no room to spare, so the first write copies them.
             self.layers = {layer: [one[:, :, : self.length] for one in pair] for layer, pair in prefix.layers.items()}
 
-    def extend(self, layer: Any, key: Tensor, value: Tensor) -> list[Tensor]:
+    def extend(self, layer: Module, key: Tensor, value: Tensor) -> list[Tensor]:
         """Store the keys and values of the next tokens, and return those of all tokens."""
         end = self.length + key.shape[2]
         pair = self.layers.get(layer) or [key[:, :, :0], value[:, :, :0]]
@@ -42,7 +44,9 @@ class RowCache:
         return [one[:, :, :end] for one in pair]
 
 
-def attend(row_caches: Any, layer: Any, query: Tensor, key: Tensor, value: Tensor, **options: Any) -> Tensor:
+def attend(
+    row_caches: Sequence[tuple[RowCache, int]], layer: Module, query: Tensor, key: Tensor, value: Tensor, **options: Any
+) -> Tensor:
     """Let each row attend to its own cache. `row_caches` has each cache with the number of the row's new tokens."""
     if options.get("sliding_window"):
         raise NotImplementedError("the layer does not attend to all earlier tokens")
@@ -71,7 +75,7 @@ def attend_once(query: Tensor, keys: Tensor, values: Tensor, scale: float | None
     return output.reshape(1, 1, query.shape[1], -1)
 
 
-def next_logits(net: Any, rows: Sequence[tuple[RowCache, list[int]]]) -> Tensor:
+def next_logits(net: LanguageModel, rows: Sequence[tuple[RowCache, list[int]]]) -> Tensor:
     """Read the tokens that each row's cache lacks, and return the logits of each row's next token."""
     counts = [len(ids) - cache.length for cache, ids in rows]
     inputs = {

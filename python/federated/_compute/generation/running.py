@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from threading import RLock
-from typing import Any
 
 import torch
 from torch import Tensor
@@ -13,6 +12,7 @@ from torch import Tensor
 from ..._bases.loading import device_memory, has_native_bf16
 from ..._bases.widening import HALF_TYPES, WideProducts
 from ..memory import cached_values
+from ..model import LanguageModel
 
 # The limits of a batch on a CPU. One row may have more tokens.
 BATCH_ROWS, BATCH_TOKENS = 16, 4096
@@ -30,7 +30,7 @@ ROUNDING = {4: 1e-4, 2: 0.05}
 LOCK = RLock()
 
 
-def batch_limits(net: Any) -> tuple[int, int]:
+def batch_limits(net: LanguageModel) -> tuple[int, int]:
     """Return the most rows and tokens of a batch. They ignore other programs, so that a machine repeats its answers."""
     if net.device.type == "cpu":
         return BATCH_ROWS, BATCH_TOKENS
@@ -43,17 +43,17 @@ def batch_limits(net: Any) -> tuple[int, int]:
     return rows, max(1, int((room - rows * row_bytes) / token_bytes))
 
 
-def is_emulated(net: Any) -> bool:
+def is_emulated(net: LanguageModel) -> bool:
     return net.device.type == "cpu" and net.dtype in HALF_TYPES and not has_native_bf16()
 
 
-def may_regroup(net: Any) -> bool:
+def may_regroup(net: LanguageModel) -> bool:
     """Tell whether other batches give the same answers. Quantized and emulated products depend on the row count."""
     return not getattr(net, "is_quantized", False) and not is_emulated(net)
 
 
 @contextmanager
-def running(net: Any) -> Iterator[None]:
+def running(net: LanguageModel) -> Iterator[None]:
     """Enter the context in which to generate. Emulated 16-bit products read a prompt four times as slowly."""
     with LOCK, torch.no_grad(), WideProducts() if is_emulated(net) else nullcontext():
         yield
