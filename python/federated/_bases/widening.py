@@ -26,7 +26,7 @@ class HalfWeight(Tensor):
     """
 
     stored: Tensor
-    __torch_function__ = torch._C._disabled_torch_function_impl  # noqa: SLF001
+    __torch_function__ = torch._C._disabled_torch_function_impl  # type: ignore[assignment]  # noqa: SLF001
 
     def __new__(cls, stored: Tensor) -> HalfWeight:
         weight: HalfWeight = Tensor._make_wrapper_subclass(  # noqa: SLF001
@@ -36,7 +36,7 @@ class HalfWeight(Tensor):
         return weight
 
     @classmethod
-    def __torch_dispatch__(cls, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
+    def __torch_dispatch__(cls, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:  # type: ignore[override]
         kwargs = kwargs or {}
         match args:
             case (HalfWeight(stored=stored), *rest) if func.is_view:
@@ -63,7 +63,7 @@ class HalfWeight(Tensor):
         return torch.nn.Parameter(HalfWeight(self.stored.clone()), self.requires_grad)
 
     @property
-    def nbytes(self) -> int:
+    def nbytes(self) -> int:  # type: ignore[override]
         return int(self.stored.nbytes)
 
     def data_ptr(self) -> int:

@@ -46,7 +46,7 @@ def upload(values: Array, target: Tensor) -> None:
 
 def warm_up(compute: Callable[[], object]) -> None:
     """Let the libraries initialize themselves, which a capture forbids, and find out whether a capture can succeed."""
-    with ForbiddingReads():
+    with ForbiddingReads():  # type: ignore[no-untyped-call]
         compute()
 
 

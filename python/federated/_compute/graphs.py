@@ -86,7 +86,7 @@ def addresses(net: Module) -> tuple[int, ...]:
 def switches(net: Module) -> tuple[bool, ...]:
     """Return the settings that change which operations a model runs."""
     layers = (one for one in net.modules() if hasattr(one, "lora_A"))
-    return tuple(flag for layer in layers for flag in (layer.disable_adapters, layer.merged))
+    return tuple(bool(flag) for layer in layers for flag in (layer.disable_adapters, layer.merged))
 
 
 class GraphCache:

@@ -79,7 +79,7 @@ class TreeMask(Tensor):
     def __torch_function__(cls, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
         if func is scaled_dot_product_attention:
             return blockwise_attention(*args, **kwargs or {})
-        result = super().__torch_function__(func, types, args, kwargs)
+        result = super().__torch_function__(func, types, args, kwargs)  # type: ignore[no-untyped-call]
         if isinstance(result, Tensor) and not hasattr(result, "blocks"):
             raise UnpackableError
         return result

@@ -15,7 +15,7 @@ import tempfile
 from collections.abc import Callable, Mapping
 from datetime import timedelta
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 import torch.distributed
@@ -43,7 +43,9 @@ class Ranks:
     """The channel from rank 0 to the other ranks. It is separate from the process group that the Trainer uses."""
 
     def __init__(self) -> None:
-        self.group = torch.distributed.new_group(backend="gloo", timeout=IDLE_TIMEOUT)
+        group = torch.distributed.new_group(backend="gloo", timeout=IDLE_TIMEOUT)
+        # Every rank is a member.
+        self.group = cast(torch.distributed.ProcessGroup, group)
         self.is_main = torch.distributed.get_rank() == 0
 
     def broadcast[T](self, produce: Callable[[], T]) -> T:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
+from functools import reduce
 from typing import Any, NamedTuple
 
 import torch
@@ -135,7 +136,7 @@ def by_hooks(recipe: Objective, net: Any, units: Sequence[Unit], clip_norm: floa
         for parameter, given in zip((layer.weight, layer.bias), inputs_of(layer, calls[layer][0]), strict=True):
             if parameter is not None and parameter.requires_grad:
                 pairs[parameter] = (gradient.to(owner.device).double(), given.to(owner.device).double())
-    squares = sum(row_squares(gradient, given, owner, len(units)) for gradient, given in pairs.values())
+    squares = reduce(torch.add, (row_squares(gradient, given, owner, len(units)) for gradient, given in pairs.values()))
     norms = owner.new_zeros(len(units), dtype=torch.double).index_add(0, owner, squares).clamp(min=0).sqrt()
     factors = clip_factors(norms, clip_norm)[owner, None]
     return {

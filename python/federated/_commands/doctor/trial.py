@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import torch
 
@@ -68,7 +68,7 @@ def run_trial(folder: Path, stored_type: str) -> Outcome:
         float(sum(backward(recipe, net, CONVERSATIONS, tokens, net.zero_grad, recipe.computation.begin_replays(net))))
         / tokens
     )
-    gradients = [parameter.grad.to("cpu", torch.float32, copy=True) for parameter in trainable(net)]
+    gradients = [cast(torch.Tensor, parameter.grad).to("cpu", torch.float32, copy=True) for parameter in trainable(net)]
     train(recipe, net, CONFIG)
     # This round checks the graphs again, now that the weights have changed.
     seconds = timed(train, recipe, net, {**CONFIG, "learning_rate": 0})

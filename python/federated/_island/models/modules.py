@@ -33,7 +33,7 @@ def report_step(parameters: list[torch.Tensor], optimizer: torch.optim.Optimizer
 
 def highest_rate(optimizer: torch.optim.Optimizer) -> float | None:
     """Return the highest learning rate of the parameter groups, or None if the optimizer chooses its own."""
-    rates = [group.get("lr") for group in optimizer.param_groups if group["params"]]
+    rates: list[Any] = [group.get("lr") for group in optimizer.param_groups if group["params"]]
     return max((float(rate) for rate in rates if hasattr(rate, "__float__")), default=None)
 
 

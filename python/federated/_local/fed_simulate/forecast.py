@@ -27,6 +27,7 @@ from .effort import effort_of, pooled_config
 from .timeline import CHECKING, SAVING, SESSION, TUNING, answering_stage, training_stage
 
 if TYPE_CHECKING:
+    from ..._compute.model import LanguageModel
     from ...recipes.chat.trainer import ChatTrainer
 
 TIMED_ROWS, TIMED_TOKENS = 8, 6
@@ -81,7 +82,7 @@ def measure_speed(
         return Speed(training, training, training / 2, 0, 1, weights, peaks["training"] - peaks["idle"])
     pooled = training_seconds(pooled_config(config, map(len, sites)))
     evaluation = example_seconds(partial(baselines.test, {}), TIMED_ROWS, len(data))
-    max_rows, max_tokens = batch_limits(net)
+    max_rows, max_tokens = batch_limits(cast("LanguageModel", net))
     rows = max(1, min(max_rows, int(max_tokens / fmean(map(sum, lengths or [(max_tokens, 0)])))))
     baselines.model.load(baselines.initial)
     decoding = decoding_seconds(cast("ChatTrainer", recipe), net, rows)

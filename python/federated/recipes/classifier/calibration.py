@@ -72,7 +72,7 @@ class LabelSetStatistics(CountedStatistics):
 
     def measure(self, embeddings: Tensor, labels: Tensor, factor: float, seed: int = 0) -> None:
         super().measure(embeddings, labels.new_zeros(len(labels)), factor, seed)
-        members = torch.stack([mark == labels.cpu().T for mark in (NO, YES)]).double() * factor / len(labels)
+        members = torch.stack([labels.cpu().T.eq(mark) for mark in (NO, YES)]).double() * factor / len(labels)
         self.label_shares.copy_(members.sum(2))
         self.label_sums.copy_(members @ embeddings.cpu().double())
 

@@ -102,7 +102,8 @@ def unweighted(noisy_sum: Tensor) -> Tensor:
 
 
 def clipped(rows: Tensor) -> Tensor:
-    return rows / rows.norm(dim=1, keepdim=True).clamp(min=1)
+    norms: Tensor = rows.norm(dim=1, keepdim=True)
+    return rows / norms.clamp(min=1)
 
 
 class CentredHead(PlainHead):

@@ -59,8 +59,8 @@ class Network(nn.Module):
             from peft import get_peft_model
 
             self.encoder = get_peft_model(self.encoder, self.lora_config(rank))
-        self.register_state_dict_post_hook(keep_trained)
-        self.register_load_state_dict_pre_hook(name_adapter)
+        self.register_state_dict_post_hook(keep_trained)  # type: ignore[no-untyped-call]
+        self.register_load_state_dict_pre_hook(name_adapter)  # type: ignore[no-untyped-call]
 
     def lora_config(self, rank: int, **options: Any) -> Any:
         from peft import LoraConfig

@@ -144,7 +144,10 @@ class Classifier(BaseClassifier):
         adapter = [parameter for parameter in net.encoder.parameters() if parameter.requires_grad]
         head = dict(net.head.named_parameters())
         scale = head.pop("public.scale.weight", None)
-        groups = [{"params": list(head.values())}, {"params": adapter, "lr": ADAPTER_RATE * learning_rate}]
+        groups: list[dict[str, Any]] = [
+            {"params": list(head.values())},
+            {"params": adapter, "lr": ADAPTER_RATE * learning_rate},
+        ]
         if scale is not None:
             groups.append({"params": [scale], "lr": SCALE_RATE * learning_rate})
         return torch.optim.AdamW(groups, learning_rate)

@@ -48,6 +48,13 @@ class TabularNetwork(nn.Module):
     the bins follow from the declared ranges, so no site has to share statistics.
     """
 
+    means: torch.Tensor
+    spreads: torch.Tensor
+    starts: torch.Tensor
+    numbers: torch.Tensor
+    bin_starts: torch.Tensor
+    bin_widths: torch.Tensor
+
     def __init__(self, inputs: Sequence[Column], target: Column, hidden: int) -> None:
         super().__init__()
         *starts, width = accumulate((column.width for column in inputs), initial=0)
@@ -78,7 +85,7 @@ class TabularNetwork(nn.Module):
         """Logits, or the scaled prediction. A missing cell, which is NaN, counts as the mean and sets a flag."""
         standardised = ((rows - self.means) / self.spreads).nan_to_num()
         features = torch.cat([standardised, rows[:, self.starts].isnan().to(rows.dtype)], 1)
-        result = LINEAR_SCALE * self.linear(features)
+        result: torch.Tensor = LINEAR_SCALE * self.linear(features)
         if self.hidden is not None and self.output is not None:
             filled = ((rows[:, self.numbers, None] - self.bin_starts) / self.bin_widths).clamp(0, 1)
             bins = (filled - 0.5).nan_to_num().flatten(1) / 2

@@ -52,8 +52,8 @@ def judge(recipe: RecipeProtocol, net: Any, views: Sequence[Example]) -> None:
             view.protection.expected.record(view, [])
     with evaluating(net, as_base=True):
         for part in micro_batches(recipe, [view for view in views if view not in view.protection.expected]):
-            losses = torch.nn.functional.cross_entropy(
-                *recipe.logits_and_labels(net, part) or (), reduction="none"
-            ).cpu()
+            scored = recipe.logits_and_labels(net, part)
+            assert scored is not None, "a language model has logits"
+            losses = torch.nn.functional.cross_entropy(*scored, reduction="none").cpu()
             for view, own in zip(part, losses.split([recipe.example_weight(view) for view in part]), strict=True):
                 view.protection.expected.record(view, own.tolist())
