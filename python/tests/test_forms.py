@@ -375,7 +375,7 @@ def test_questions(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     net = adapted(family, tokenizer, tmp_path / "base")
-    workload, where = f"questions {family}", ["--longest", "4", "--dsn", cluster.dsn("alice")]
+    workload, where = f"questions {family}", ["--max-new-tokens", "4", "--dsn", cluster.dsn("alice")]
     server.publish(workload, net)
     for name, parameter in net.named_parameters():
         if "lora_B" in name:
@@ -451,7 +451,7 @@ def test_a_site_keeps_the_result(
         "current",
         "newest.json",
     ]
-    assert fed(["ask", str(folder), "Fever", "--longest", "3"]) == 0
+    assert fed(["ask", str(folder), "Fever", "--max-new-tokens", "3"]) == 0
     # Somebody makes a model and a folder of their own with these names.
     (tmp_path / "base/Modelfile").write_text("FROM .")
     create(ollama, "Clinic-Notes", tmp_path / "base")
@@ -471,7 +471,7 @@ def test_a_site_keeps_the_result(
             assert fed(["install-model", str(folder)]) == 0
             use = rf'the model is in (\S+/clinic-notes-2-11); try it with fed ask \1 "TEXT"{problem}\n'
             said = re.fullmatch(use, capsys.readouterr().out)
-            assert said is not None and fed(["ask", said[1], "Fever", "--longest", "3"]) == 0
+            assert said is not None and fed(["ask", said[1], "Fever", "--max-new-tokens", "3"]) == 0
             capsys.readouterr()
 
 

@@ -196,7 +196,10 @@ def test_fed_ask_keeps_a_version_in_4_bits_and_explains_a_lack_of_memory(
     recipe = recipe_of(server.create("in 4 bits", "chat", base=str(base), load_in_4bit=True).training)
     version = server.publish("in 4 bits", net := randomised(recipe.build()).eval())
     (file := tmp_path / "new.csv").write_text("question\ntoday?\n")
-    assert fed(["ask", "in 4 bits", f"--file={file}", "--compare", "--longest=2", "--dsn", cluster.dsn("alice")]) == 0
+    assert (
+        fed(["ask", "in 4 bits", f"--file={file}", "--compare", "--max-new-tokens=2", "--dsn", cluster.dsn("alice")])
+        == 0
+    )
     assert (tmp_path / "new-answers.csv").read_text("utf-8-sig").startswith("question,version 2,base\ntoday?,")
 
     ids, logits = torch.tensor([[1, 2, 3]]), []

@@ -59,7 +59,6 @@ def ask_parser() -> Parser:
     add("--base", metavar="MODEL", help="the base model, if the workload does not specify one")
     add(
         "--max-new-tokens",
-        "--longest",
         type=int,
         metavar="N",
         help=f"maximum length of an answer, in tokens (default {MAX_NEW_TOKENS}), or a declared task's max_length",
