@@ -19,6 +19,7 @@ from typing import Any
 import numpy as np
 from federated._site.model.loading import load_folder
 from federated._use.exports.ollama import write_modelfile
+from federated._use.predictors.chat import GenerativePredictor
 from federated._use.predictors.options import PredictOptions
 from federated._use.training_file import write_training
 from federated.recipes import schema_of
@@ -89,7 +90,9 @@ def file_load(predictor: Any, model: Path, task: Task, rows: list[Row]) -> Load:
 
 def chat_loads(model: Path, task: Task) -> Iterator[tuple[str, Load]]:
     """Let the programs take turns on parts of the rows, so that a change in the machine's speed affects them all."""
-    (predictor := load_folder(model)).freeze()
+    predictor = load_folder(model)
+    assert isinstance(predictor, GenerativePredictor)
+    predictor.freeze()
     with ExitStack() as stack:
         servers = {"`fed model serve`": stack.enter_context(fed_endpoint(model, CHAT))}
         if ollama_program():

@@ -112,7 +112,9 @@ def published_scores(
         for config in configs:
             run = consortium.start(ROUNDS, {"seed": seed, **config})
             consortium.wait_until(lambda: all(row["finished_at"] for row in consortium.creator.coordinator.rows("sessions")))
-            yield baselines.score_model(run.best().predictor())
+            predictor = run.best().predictor()
+            assert isinstance(predictor, TablePredictor)
+            yield baselines.score_model(predictor)
 
 
 def measure(split: Split, seed: int, with_promised: bool, with_auto: bool) -> Scores:

@@ -90,13 +90,14 @@ def train(task: Task, secrets: Sequence[Secret], side: int, arm: Arm, exports: P
         file = write_rows(consortium.folder / "site.jsonl", [*task.rows, *planted])
         consortium.join({SITE: [str(file), f"--redact={'yes' if arm.redacts else 'no'}"]}, fed)
         steps = round(arm.epochs * count_trained(consortium, task, file, planted) / BATCH_SIZE / ROUNDS)
-        before, version = cpu_seconds(consortium), consortium.server.version(WORKLOAD)
+        before, start = cpu_seconds(consortium), consortium.server.version(WORKLOAD).number
         for number in range(1, arm.sessions + 1):
             config = {"seed": SEED + side + 2 * (number - 1), "local_steps": steps, "evaluate_every": ROUNDS}
-            run = consortium.start(ROUNDS, config | {"base_version": str(version.number)})
+            run = consortium.start(ROUNDS, config | {"base_version": str(start)})
             consortium.wait_until(partial(has_ended, run))
             version = run.last()
             version.save(exports / str(number), format="merged")
+            start = version.number
         seconds = cpu_seconds(consortium) - before
         consortium.follow(run)
         log = (consortium.home(SITE) / "log").read_text()
