@@ -16,6 +16,7 @@ import torch
 import transformers
 from support.site import clinic, journalled, sites  # noqa: F401 - fixtures
 from support.waiting import has_ended, session_column
+from test_graphs import gpu  # noqa: F401 - a fixture
 from test_output_correction import (  # noqa: F401 - a fixture
     FAQ,
     descend,
@@ -88,6 +89,20 @@ def test_a_unit_adds_its_summed_gradient_with_a_norm_of_at_most_one(base):
     torch.testing.assert_close(summed(clip_norm=1e6), sum(gradients), atol=1e-3, rtol=1e-3)
     assert gradients[0].norm() > 1
     torch.testing.assert_close(summed(), sum(one / one.norm().clamp(min=1) for one in gradients), atol=1e-4, rtol=0)
+
+
+def test_graphs_give_each_unit_the_same_gradient_of_b(base, request, capsys):
+    def summed(recipe, net):
+        units = [conversations(NOTES), conversations(FAQ[:1])]
+        return flat(recipe.descent(net, task_with(), mechanism_of(recipe)).clipped_sum(units)).cpu()
+
+    recipe, net = started(base)
+    expected, weights = summed(recipe, net), net.state_dict()
+    simulated = request.getfixturevalue("gpu")
+    recipe = recipe_of(recipe.training)
+    (net := recipe.build()).load_state_dict(weights)
+    torch.testing.assert_close(summed(recipe, net), expected, atol=1e-4, rtol=0)
+    assert simulated.graphs and "without CUDA graphs" not in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(("noise", "rounds", "islands", "rank"), [(0.5, 1, 1, 8), (4, 6, 4, 8), (1, 3, 2, 32)])
