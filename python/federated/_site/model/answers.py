@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from ..._evaluate.scoring.answer_scores import answer_measures, majority, references_of, scored_answer
 from ..._evaluate.scoring.measures import figures_of
 from ..._read.conversations.prompts import ToolCalls, prompt_of
+from ..._read.example import Example
 from ..._read.split import Examples
 from ..._use.answerer import Answerer
 from ..._util.statistics.intervals import Figure
@@ -28,7 +29,7 @@ class AnswerSample:
         self.schema: str = task.schema if task else ""
         self.answerer = Answerer(net, recipe.tokenizer, task)
         # Against redacted answers, a model that writes only placeholders would be right.
-        talks = [talk.original for talk in examples.held_out]
+        talks = [Example.of(talk).original for talk in examples.held_out]
         prompts = {at: prompt for at, talk in enumerate(talks) if (prompt := prompt_of(talk))}
         self.references, self.max_new_tokens = references_of(prompts, self.kind), 0
         self.prompts: dict[int, list[int]] = {}
