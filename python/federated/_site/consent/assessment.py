@@ -75,7 +75,7 @@ def sections(proposal: Proposal) -> Sections:
         "1. The processing and its purpose": {
             "Purpose and parties": list(parties(proposal)),
             "What is processed on this machine": list(processed(proposal)),
-            "What is sent": list(sent.overview()),
+            "What is sent": [*sent.overview(), *sent.batch_jobs()],
             "Who can read what": [" ".join(screen.audience(sent))],
             "Retention": RETENTION,
         },

@@ -130,6 +130,7 @@ def terms(proposal: Proposal, sent: Sent) -> dict[str, list[str]]:
         "Public examples:": list(public.describe(settings, recipe, reading.examples)),
         "What the things that you send can reveal:": [
             *sent.notes(),
+            *sent.batch_jobs(),
             *(recipe.disclosures(reading.examples) if sent.has(*RECIPE_CONTENTS) else ()),
             *(exposure(settings, sent.gate.rules) if sent.has("weights") else ()),
         ],

@@ -141,11 +141,13 @@ class Sent:
             keys.append("conversations")
         others = ["a new public key", "the keys that you verify", *dict.fromkeys(TERMS[key] for key in keys)]
         yield summary(f"Also sent: {', '.join(others)}.")
-        if not self.has_tenants:
-            # Running that command is the consent to this, and it says so when it starts.
-            yield detail("If you run fed batch, it also sends your --max-wait, and whether a job is queued.")
         if self.has("counts"):
             yield summary(f"{self.sums}.")
+
+    def batch_jobs(self) -> Iterator[str]:
+        """Name what fed batch sends. Running that command is the consent to it, and it says so when it starts."""
+        if not self.has_tenants:
+            yield detail("If you run fed batch, it also sends your --max-wait, and whether a job is queued.")
 
     def label_counts(self) -> Iterator[str]:
         if self.revealing:
