@@ -37,6 +37,9 @@ def test_a_site_keeps_its_encoding_and_split(archive, trained, workload):
         if workload == "documents":
             # Several documents have the same score, and the CPU's rounding decides whether such a tie is exact.
             metrics = {key: value for key, value in metrics.items() if key != "auc"}
+        if workload == "cost" and "error" in metrics:
+            # Releases before 0.13.0 reported the MAE under this name.
+            metrics["mae"] = metrics.pop("error")
         if workload == "support":
             # This site redacts free text, and so caps the loss of untaught words. Its accuracy counts all tokens.
             # A release that had the cap gives the same loss, apart from the CPU's rounding.
