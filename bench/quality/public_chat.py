@@ -96,7 +96,8 @@ class PublicStart:
 
     def corrected_scores(self, examiner: Examiner) -> dict[str, Any]:
         """Score the stored states with a model's output layer, and check a few rows against the whole model."""
-        net, scores = examiner.model.target, []
+        net: Any = examiner.model.target
+        scores = []
         digest, rows = torch.load(self.file("states"), weights_only=False)
         if digest != frozen_digest(net):
             raise RuntimeError("the session has changed more than the correction")

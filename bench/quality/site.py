@@ -166,7 +166,8 @@ def training_figures(consortium: Consortium, recipe: Any, files: Mapping[str, Pa
     sites = [dataset.load(recipe, file, {})[1] for file in files.values()]
     for size in (32, 512):
         yield f"an epoch over a plain loop's, batches of {size}", epoch_ratio(recipe, sites[0], size, repeats), 1.3
-    plain_epoch(pooled, *map(torch.cat, zip(*(tensors(recipe, site.trained) for site in sites))), batch_size=512, anneals=True)  # type: ignore[misc]
+    all_inputs, all_labels = map(torch.cat, zip(*(tensors(recipe, site.trained) for site in sites)))
+    plain_epoch(pooled, all_inputs, all_labels, batch_size=512, anneals=True)
     inputs, labels = tensors(recipe, dataset.load(recipe, test, {})[1].trained)
     with torch.no_grad():
         ours, theirs = (roc_auc_score(labels, net(inputs).softmax(1)[:, 1]) for net in (joint, pooled))
