@@ -41,4 +41,8 @@ def test_the_same_commands_create_workloads_with_the_same_defaults(archive, befo
     archive.run(NEW, *create_commands("new-"), ("orders", change))
     created = archive.trainings()
     for name in WORKLOADS:
-        assert_kept(before.trainings[name] | {"requires_fed": "0.12.0"}, created[f"new-{name}"], name)
+        old = before.trainings[name] | {"requires_fed": "0.12.0"}
+        if name == "cost":
+            # Releases before 0.13.0 also reported the MAE as "error".
+            old["metric_bounds"] = {key: bound for key, bound in old["metric_bounds"].items() if key != "error"}
+        assert_kept(old, created[f"new-{name}"], name)
