@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from contextlib import nullcontext
 from typing import Any
 
-from .._workload.migrate import OLD_MAX_LENGTH
+from .._workload.migrate import replaced_names
 from .._workload.schema import new_schema
 from .._workload.training import Input, TrainingSpec
 from ..errors import FederatedError
@@ -45,8 +45,7 @@ class OptionChange:
 
     def apply(self) -> list[str]:
         """Store the options, and return the sites that must consent again."""
-        # A site of an earlier release refuses a workload that has the limit under both of its names.
-        removed = {OLD_MAX_LENGTH: None} if "max_length" in self.new_values else {}
+        removed = dict.fromkeys(replaced_names(self.new_values))
         # An empty system message is stored as none.
         return self.store(removed | {name: value or None for name, value in self.new_values.items()})
 

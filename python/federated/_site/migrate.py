@@ -1,4 +1,4 @@
-"""Migrates the folders of earlier releases to the present format. No other module knows an earlier format.
+"""Migrates the folders of earlier releases to the present format. No other module knows their layout.
 
 Each step can be repeated, and a folder's settings are replaced last, so an interrupted migration ends as an
 undisturbed one does. Ledgers are never written.

@@ -19,3 +19,8 @@ def migrated_options(options: Mapping[str, Any], known: Collection[str] = ("max_
     if OLD_MAX_LENGTH in migrated and OLD_MAX_LENGTH not in known and "max_length" in known:
         migrated.setdefault("max_length", migrated.pop(OLD_MAX_LENGTH))
     return migrated
+
+
+def replaced_names(changed: Collection[str]) -> list[str]:
+    """Return the old names that a change must remove, because an earlier site refuses an option under both names."""
+    return [OLD_MAX_LENGTH] if "max_length" in changed else []
